@@ -4,6 +4,7 @@ import re
 
 import pytest
 from schema import method_descriptor
+from scripted import Respond
 from sdks import ROOT
 
 from conclave import _calls
@@ -19,3 +20,22 @@ def test_the_sdks_list_the_same_calls(name, go_name):
     source = (ROOT / "sdk/go/internal/transport/retry.go").read_text()
     in_go = re.findall(r'"(.+?)"', re.search(rf"var {go_name} = ([^}}]+)", source)[1])
     assert set(getattr(_calls, name)) == set(in_go)
+
+
+def seconds_allowed(call):
+    if milliseconds := call.headers.get("connect-timeout-ms"):
+        return int(milliseconds) / 1e3
+    timeout = call.headers["grpc-timeout"]
+    return int(timeout[:-1]) * {"S": 1, "m": 1e-3, "u": 1e-6, "n": 1e-9}[timeout[-1]]
+
+
+@pytest.mark.parametrize("method", _calls.GENERATING_CALLS)
+def test_one_node_gets_the_whole_timeout_to_generate_an_rsa_key(scripted, sdk, method):
+    node = scripted(then=Respond(index=1))
+    client = scripted.connect(sdk, node, scripted.closed_address(), timeout=50)
+
+    for algorithm in "ecdsa-p256", "rsa-4096":
+        client.call(method, algorithm=algorithm)
+
+    fast, slow = map(seconds_allowed, node.seen)
+    assert fast <= 25 < slow

@@ -23,6 +23,8 @@ from ._version import __version__
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
 # These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
 SLOW_CALLS = ("Access/SuggestRoles", "Keys/CreateImportParams")
+# These calls are as slow if they ask for an RSA key.
+GENERATING_CALLS = ("Keys/CreateKey", "Crypto/GenerateDataKeyPair")
 # These calls return a secret only to their first attempt, so they are slow to leave a node.
 SECRET_ONLY_ONCE = (
     "Access/SignIn",
@@ -164,6 +166,8 @@ class Call:
             self._seen = int(seen) if seen else None
             request["requestId"] = self._id
         self._is_repeat = self._seen is not None
+        is_rsa = str(request.get("algorithm", "")).lower().startswith("rsa")
+        self._is_slow = method in SLOW_CALLS or (is_rsa and method in GENERATING_CALLS)
         self._body = json.dumps(request).encode()
         # A node closes the connection during a much larger request, which would look like an outage.
         if len(self._body) > MAX_REQUEST_BYTES:
@@ -203,7 +207,7 @@ class Call:
                 place = (first + tried) % len(nodes)
                 try:
                     # A share of the time, so that a node that hangs leaves time for the others.
-                    takes_all = self._effect is Effect.ONCE or self._method in SLOW_CALLS
+                    takes_all = self._effect is Effect.ONCE or self._is_slow
                     body = self._attempt(nodes[place], 1 if takes_all else len(nodes) - tried)
                 except NODE_ERRORS as error:
                     failures.append(error)

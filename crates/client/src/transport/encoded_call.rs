@@ -17,6 +17,8 @@ pub(crate) type AnyResponse = Box<dyn Any + Send>;
 pub(crate) struct EncodedCall {
     pub(crate) path: &'static str,
     pub(crate) request: Bytes,
+    /// Whether the call keeps a healthy node busy for seconds, so that one attempt gets all the time.
+    pub(crate) is_slow: bool,
     /// See [`crate::Client::with_approval_reason`].
     pub(crate) reason: Option<HeaderValue>,
     /// See [`crate::Client::confirming_reason`].
@@ -39,6 +41,7 @@ impl EncodedCall {
         EncodedCall {
             path,
             request: request.encode_to_vec().into(),
+            is_slow: false,
             reason: None,
             reason_recorded: None,
             confirms_first: false,

@@ -15,7 +15,8 @@ pub(crate) struct Spreader {
     pub(super) in_flight: AtomicUsize,
     /// The highest `in_flight` since the last survey.
     pub(super) peak: AtomicUsize,
-    pub(super) turn: AtomicUsize,
+    /// The weight of all calls that have been spread.
+    pub(super) weight: AtomicUsize,
     pub(super) surveyed_at: Mutex<Option<Instant>>,
 }
 

@@ -184,21 +184,26 @@ impl NodeEndpoint {
         self.stop_spreading();
     }
 
-    /// Like [`Self::wire`], but a call that is spread gets each of the node's connections in turn.
+    /// Like [`Self::wire`], but a call that is spread gets the connection whose turn it is.
     pub(super) async fn wire_for(
         &self,
         is_spread: bool,
         tls: &Arc<ClientConfig>,
     ) -> Result<ConnectionHandle, String> {
         let further = is_spread.then(|| {
-            let mut state = self.state();
-            state.turn = (state.turn + 1) % (state.more.len() + 1);
+            let state = self.state();
             state.more.get(state.turn).filter(|it| it.is_usable_with(tls)).cloned()
         });
         match further.flatten() {
             Some(connection) => Ok(self.handle(connection)),
             None => self.wire(tls).await,
         }
+    }
+
+    /// Gives the next connection its turn.
+    pub(super) fn use_next_connection(&self) {
+        let mut state = self.state();
+        state.turn = (state.turn + 1) % (state.more.len() + 1);
     }
 
     /// Drops the further connections that are unusable, and counts the rest together with the first.

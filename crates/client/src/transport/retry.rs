@@ -1,11 +1,13 @@
 //! Retries and failover for one call: node order, the overall deadline, and the error reported at the end.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use conclave_formats::metadata::MIN_INDEX;
 use conclave_proto::rpc::{self, Change, Effect, Rpc};
+use conclave_proto::v1;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::attempt::{AttemptOutcome, AttemptTimeouts, SentOn, no_answer};
@@ -127,6 +129,7 @@ impl Client {
         is_good: fn(&R::Answer) -> bool,
     ) -> Result<R::Answer, Error> {
         let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
+        call.is_slow = is_slow(R::PATH, &request);
         call.reason = self.approval_reason.clone();
         call.reason_recorded = self.reason_recorded.clone();
         call.audit_request_id = self.audit_request_id.clone();
@@ -193,7 +196,7 @@ impl Client {
         let mut is_first_round = true;
         let mut has_searched = false;
         let mut has_abandoned = false;
-        let mut spread = call.is_spread().then(|| self.spread());
+        let mut spread = call.is_spread().then(|| self.spread(call));
         let chosen = spread.as_ref().and_then(|it| it.place);
         let prefer = |place| {
             if Some(place) != chosen {
@@ -214,7 +217,7 @@ impl Client {
                 }
                 let node = &self.inner.nodes[place];
                 let is_first = !is_repeat && !seen.may_have_run;
-                let waiting = if SLOW_CALLS.contains(&call.path) { 1 } else { queue.len() + 1 };
+                let waiting = if call.is_slow { 1 } else { queue.len() + 1 };
                 let time = CallDeadline { end, waiting };
                 let rules = RerouteRules {
                     may_skip: is_first_round && !has_skipped,
@@ -430,6 +433,16 @@ impl Client {
     }
 }
 
+/// Whether a call is one of [`SLOW_CALLS`], or is as slow because it asks for a new RSA key.
+fn is_slow(path: &str, request: &dyn Any) -> bool {
+    let of_key = request.downcast_ref::<v1::CreateKeyRequest>().map(|request| &request.algorithm);
+    let of_data_key =
+        request.downcast_ref::<v1::GenerateDataKeyPairRequest>().map(|request| &request.algorithm);
+
+    let is_rsa = |algorithm: &String| algorithm.to_ascii_lowercase().starts_with("rsa");
+    SLOW_CALLS.contains(&path) || of_key.or(of_data_key).is_some_and(is_rsa)
+}
+
 /// Whether the client has seen a higher log index than the cluster has, as it does after a restore from a backup.
 pub(super) fn is_ahead_of_cluster(error: &Error) -> bool {
     error.metadata.get("field").is_some_and(|field| field == MIN_INDEX)
@@ -560,8 +573,23 @@ fn weight(reason: &Reason) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_proto::v1;
     use uuid::Uuid;
+
+    #[test]
+    fn only_rsa_makes_the_creation_of_a_key_slow() {
+        for (algorithm, expected) in
+            [("rsa-4096", true), ("RSA-OAEP-2048", true), ("ed25519", false), ("", false)]
+        {
+            let key = v1::CreateKeyRequest { algorithm: algorithm.into(), ..Default::default() };
+            let pair = v1::GenerateDataKeyPairRequest {
+                algorithm: algorithm.into(),
+                ..Default::default()
+            };
+
+            assert_eq!(is_slow(rpc::CreateKey::PATH, &key), expected, "{algorithm}");
+            assert_eq!(is_slow(rpc::GenerateDataKeyPair::PATH, &pair), expected, "{algorithm}");
+        }
+    }
 
     #[test]
     fn a_request_id_is_generated_preserved_or_rejected() {

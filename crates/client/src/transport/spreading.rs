@@ -3,11 +3,16 @@
 //! A client that makes one call at a time stays with one connection. As soon as calls overlap, health checks in the
 //! background find out which nodes are ready and how long they take. A health check passes a read barrier, so its time
 //! includes the node's distance from the leader.
+//!
+//! Calls that reach a node together share a read barrier and their writes, which cost more than a small encryption. A
+//! connection therefore gets a *run* of consecutive cheap calls. Several connections work at once only if more calls are in
+//! flight than one run has.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use conclave_proto::rpc::{self, Rpc};
 use tokio::time::{Instant, timeout};
 
 use super::encoded_call::EncodedCall;
@@ -22,6 +27,27 @@ const NEAR_MARGIN: Duration = Duration::from_millis(10);
 const MAX_CONNECTIONS: usize = 4;
 /// A further connection to a node is opened for each so many concurrent calls.
 const CALLS_PER_CONNECTION: usize = 4;
+
+/// The number of small, cheap calls in a run.
+const RUN_WEIGHT: usize = 32;
+/// A cheap call counts once more for each so many bytes.
+const BYTES_PER_WEIGHT: usize = 2_048;
+/// The calls that use only symmetric cryptography on one item. Any other call is a run by itself.
+const CHEAP_CALLS: [&str; 13] = [
+    rpc::Encrypt::PATH,
+    rpc::Decrypt::PATH,
+    rpc::GenerateDataKey::PATH,
+    rpc::Rewrap::PATH,
+    rpc::Mac::PATH,
+    rpc::Random::PATH,
+    rpc::EncryptWithObject::PATH,
+    rpc::DecryptWithObject::PATH,
+    rpc::GenerateBranchKey::PATH,
+    rpc::DecryptBranchKey::PATH,
+    rpc::GenerateMessageKey::PATH,
+    rpc::DecryptMessageKey::PATH,
+    rpc::ComputeIndex::PATH,
+];
 
 /// Counts a call as in flight until it is dropped.
 pub(super) struct SpreadCall<'a> {
@@ -41,10 +67,18 @@ impl EncodedCall {
     pub(super) fn is_spread(&self) -> bool {
         self.path.starts_with("/conclave.v1.Crypto/")
     }
+
+    /// Returns how much of a run the call takes up.
+    fn weight(&self) -> usize {
+        match CHEAP_CALLS.contains(&self.path) {
+            true => RUN_WEIGHT.min(1 + self.request.len() / BYTES_PER_WEIGHT),
+            false => RUN_WEIGHT,
+        }
+    }
 }
 
 impl Client {
-    pub(super) fn spread(&self) -> SpreadCall<'_> {
+    pub(super) fn spread(&self, call: &EncodedCall) -> SpreadCall<'_> {
         let ClientState { spreader, nodes, .. } = &*self.inner;
         let in_flight = spreader.in_flight.fetch_add(1, Relaxed) + 1;
         if in_flight == 1 {
@@ -58,8 +92,14 @@ impl Client {
         {
             self.prefer(*first);
         }
-        let turn = spreader.turn.fetch_add(1, Relaxed).checked_rem(near.len());
-        SpreadCall { spreader, place: turn.map(|turn| near[turn]) }
+
+        let weight = call.weight();
+        let (run, is_new) = run_of(spreader.weight.fetch_add(weight, Relaxed), weight);
+        let place = run.checked_rem(near.len()).map(|turn| near[turn]);
+        if let Some(place) = place.filter(|_| is_new) {
+            nodes[place].use_next_connection();
+        }
+        SpreadCall { spreader, place }
     }
 
     fn survey_if_due(&self, near: &[usize]) {
@@ -102,6 +142,12 @@ async fn survey(client: Arc<ClientState>, place: usize, connections: usize) {
     }
 }
 
+/// Returns the number of a call's run, and whether the call begins it. `before` is the weight of all earlier calls.
+fn run_of(before: usize, weight: usize) -> (usize, bool) {
+    let run = before.wrapping_add(weight) / RUN_WEIGHT;
+    (run, run != before / RUN_WEIGHT)
+}
+
 /// Returns the places of the ready nodes that are about as near as the nearest.
 fn nearest(latencies: impl Iterator<Item = Option<Duration>>) -> Vec<usize> {
     let ready: Vec<_> =
@@ -117,6 +163,20 @@ fn nearest(latencies: impl Iterator<Item = Option<Duration>>) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns how many of 192 equal calls each run gets, except for the first and the last.
+    fn run_lengths(path: &'static str, bytes: usize) -> Vec<usize> {
+        let weight = EncodedCall::new::<_, ()>(path, &vec![0_u8; bytes]).weight();
+        let starts = (0..192).filter(|call| run_of(call * weight, weight).1).collect::<Vec<_>>();
+        starts.windows(2).map(|pair| pair[1] - pair[0]).collect()
+    }
+
+    #[test]
+    fn cheap_calls_stay_together_and_costly_ones_take_turns() {
+        assert_eq!(run_lengths(rpc::Encrypt::PATH, 64), [32; 5]);
+        assert_eq!(run_lengths(rpc::Encrypt::PATH, 31 * 1_024), [2; 95]);
+        assert_eq!(run_lengths(rpc::Sign::PATH, 64), [1; 191]);
+    }
 
     #[test]
     fn distant_and_unready_nodes_are_left_out() {

@@ -59,6 +59,7 @@ func (c Caller) call(ctx context.Context, method string, effect Effect, request,
 
 func (c Caller) exchange(ctx context.Context, method string, effect Effect, request, answer any) (err error) {
 	a := newAttempts(ctx, c, method, effect)
+	a.isSlow = isSlow(method, request)
 	if effect == Change {
 		if request, a.id, err = identify(request); err != nil {
 			return err

@@ -28,6 +28,9 @@ const (
 // These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
 var slowCalls = []string{"Access/SuggestRoles", "Keys/CreateImportParams"}
 
+// These calls are as slow if they ask for an RSA key.
+var generatingCalls = []string{"Keys/CreateKey", "Crypto/GenerateDataKeyPair"}
+
 // These calls return a secret only to their first attempt, so they are slow to leave a node.
 var secretOnlyOnce = []string{
 	"Access/SignIn",
@@ -58,12 +61,23 @@ type attempts struct {
 	effect  Effect
 	id      requestID
 	body    []byte
+	isSlow  bool
 
 	began         time.Time
 	lastPauseEnds time.Time
 	rules         attemptRules
 	mayHaveRun    bool
 	worst         *conclaveerr.Error
+}
+
+// isSlow reports whether a call keeps a healthy node busy for seconds.
+func isSlow(method string, request any) bool {
+	if !slices.Contains(generatingCalls, method) {
+		return slices.Contains(slowCalls, method)
+	}
+
+	algorithm := copyOf(request).FieldByName("Algorithm").String()
+	return strings.HasPrefix(strings.ToLower(algorithm), "rsa")
 }
 
 func newAttempts(ctx context.Context, caller Caller, method string, effect Effect) *attempts {
@@ -176,7 +190,7 @@ func (a *attempts) searchBehindAddress(ctx context.Context) bool {
 
 // attempt sends the call to one node, with a share of the time, so that a node that hangs leaves time for the others.
 func (a *attempts) attempt(ctx context.Context, n *node, shares int) ([]byte, *failure) {
-	if a.effect == Once || slices.Contains(slowCalls, a.method) {
+	if a.effect == Once || a.isSlow {
 		shares = 1
 	}
 	if a.effect == Change && (a.id.isRepeat || a.mayHaveRun) {
