@@ -23,6 +23,9 @@ use uuid::Uuid;
 /// Pause between attempts while there is no leader, unless one appears sooner.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// The interval of the checks that wait for [`LocalMember::next_check`].
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// This member's identity, storage and lifecycle. Every other part holds a handle to it; it holds none to them.
 pub(crate) struct LocalMember {
     pub(crate) config: RaftConfig,
@@ -38,6 +41,8 @@ pub(crate) struct LocalMember {
     /// The openraft instance, set once the startup handshake has succeeded.
     pub(crate) raft: OnceLock<Raft>,
     pub(crate) runtime: tokio::runtime::Handle,
+    /// When the member was opened, from which [`Self::next_check`] counts.
+    pub(crate) opened_at: tokio::time::Instant,
     pub(crate) seeds: AtomicU64,
     /// The commit index in the most recent append request from a leader.
     pub(crate) heard_commit: Arc<AtomicU64>,
@@ -54,6 +59,13 @@ pub(crate) struct LocalMember {
 }
 
 impl LocalMember {
+    /// Waits for at most [`CHECK_INTERVAL`]. All checks that wait here wake together, because a wakeup costs an idle node
+    /// more than a check does.
+    pub(crate) async fn next_check(&self) {
+        let elapsed = self.opened_at.elapsed().as_nanos() % CHECK_INTERVAL.as_nanos();
+        tokio::time::sleep(CHECK_INTERVAL - Duration::from_nanos(elapsed as u64)).await;
+    }
+
     /// Returns this member's id.
     pub(crate) fn id(&self) -> u64 {
         self.config.member.member

@@ -14,8 +14,7 @@ use tokio::time::Instant;
 
 /// How often a non-leader polls the voters' clocks, since it may become leader at any moment.
 const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// How often to check whether a clock poll is due. `STARTUP_CHECK_INTERVAL` applies until a majority has responded once.
-const POLL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often to check whether a clock poll is due, until a majority has responded once.
 const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Polls in a row that must show a fitter voter before a leadership transfer: nodes are unsealed one by one.
 const POLLS_BEFORE_TRANSFER: u32 = 5;
@@ -71,8 +70,10 @@ pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceContext>) {
                 }
             }
         }
-        let pause = if asked.is_some() { POLL_CHECK_INTERVAL } else { STARTUP_CHECK_INTERVAL };
-        tokio::time::sleep(pause).await;
+        match asked {
+            Some(_) => tasks.local.next_check().await,
+            None => tokio::time::sleep(STARTUP_CHECK_INTERVAL).await,
+        }
     }
 }
 

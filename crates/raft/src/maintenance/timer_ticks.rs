@@ -5,16 +5,14 @@
 //! them.
 
 use super::MaintenanceContext;
+use crate::local::CHECK_INTERVAL;
 use crate::transport::messages::ProposalOutcome;
 use conclave_core::machine::command::{Command, Tick};
 use conclave_core::machine::outcome::{Applied, Effect, Outcome};
 use conclave_core::state::State;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the leader checks for due timers.
-const TIMER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// After a tick that did work, the leader pauses for this multiple of the tick's duration. However many timers are due,
 /// ticks then use at most a third of the cluster's capacity.
 const PAUSE: u32 = 2;
@@ -22,11 +20,10 @@ const PAUSE: u32 = 2;
 pub(crate) async fn keep_ticking(tasks: Arc<MaintenanceContext>) {
     while !tasks.local.is_stopping() {
         let begun = Instant::now();
-        let pause = match is_due(&tasks) && tick(&tasks).await {
-            true => (begun.elapsed() * PAUSE).min(TIMER_CHECK_INTERVAL),
-            false => TIMER_CHECK_INTERVAL,
-        };
-        tokio::time::sleep(pause).await;
+        match is_due(&tasks) && tick(&tasks).await {
+            true => tokio::time::sleep((begun.elapsed() * PAUSE).min(CHECK_INTERVAL)).await,
+            false => tasks.local.next_check().await,
+        }
     }
 }
 

@@ -19,8 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the leader checks for pending membership changes.
-const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
 /// A node that wants to join introduces itself several times a second. After this long it is considered gone.
 const APPLICANT_TTL: Duration = Duration::from_secs(3);
 /// Timeout for a member's status report, and for applying the log before a membership change.
@@ -56,7 +54,7 @@ type SealedByMember = BTreeMap<u64, bool>;
 /// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
 pub(crate) async fn reconcile_membership(manager: Arc<PeerTracker>, raft: Raft) {
     while !manager.local.is_stopping() {
-        tokio::time::sleep(RECONCILE_INTERVAL).await;
+        manager.local.next_check().await;
         if !manager.local.is_leader() {
             continue;
         }

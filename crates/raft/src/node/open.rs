@@ -79,6 +79,7 @@ impl RaftNode {
             transport: OnceLock::new(),
             raft: OnceLock::new(),
             runtime: tokio::runtime::Handle::current(),
+            opened_at: tokio::time::Instant::now(),
             seeds: AtomicU64::new(0),
             heard_commit: Arc::default(),
             disk_full: AtomicBool::new(false),
