@@ -1,6 +1,7 @@
 """The SDKs agree on the calls that have their own rules for leaving a node."""
 
 import re
+import socket
 
 import pytest
 from schema import method_descriptor
@@ -39,3 +40,14 @@ def test_one_node_gets_the_whole_timeout_to_generate_an_rsa_key(scripted, sdk, m
 
     fast, slow = map(seconds_allowed, node.seen)
     assert fast <= 25 < slow
+
+
+@pytest.mark.parametrize("method", _calls.GENERATING_CALLS)
+def test_a_node_that_hangs_does_not_get_the_whole_timeout_for_an_rsa_key(scripted, sdk, method):
+    good = scripted(Respond(index=1))
+
+    with socket.create_server((scripted.site.host, 0)) as silent:
+        client = scripted.connect(sdk, f"{scripted.site.host}:{silent.getsockname()[1]}", good, timeout=8)
+        client.call(method, algorithm="rsa-4096")
+
+    assert [call.method for call in good.seen] == [method]

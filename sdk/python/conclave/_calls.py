@@ -206,9 +206,7 @@ class Call:
             for tried in range(len(nodes)):
                 place = (first + tried) % len(nodes)
                 try:
-                    # A share of the time, so that a node that hangs leaves time for the others.
-                    takes_all = self._effect is Effect.ONCE or self._is_slow
-                    body = self._attempt(nodes[place], 1 if takes_all else len(nodes) - tried)
+                    body = self._attempt(nodes[place], self._shares(nodes[place], len(nodes) - tried))
                 except NODE_ERRORS as error:
                     failures.append(error)
                     self._cluster.spreader.exclude(place)
@@ -236,6 +234,13 @@ class Call:
 
         self._found, health = node.search(self._last_pause_ends)
         return health >= Health.AWAITING_QUORUM
+
+    def _shares(self, node: Node, untried: int) -> int:
+        """Returns into how many parts to divide the time, so that a node that hangs leaves time for the others."""
+        if self._is_slow and untried > 1:
+            # Only a node that responds gets all the time.
+            self._fetch_index(node, untried)
+        return 1 if self._is_slow or self._effect is Effect.ONCE else untried
 
     def _attempt(self, node: Node, shares: int) -> dict[str, Any]:
         is_first = self._effect is Effect.CHANGE and not self._is_repeat and not self._may_have_run

@@ -190,6 +190,12 @@ func (a *attempts) searchBehindAddress(ctx context.Context) bool {
 
 // attempt sends the call to one node, with a share of the time, so that a node that hangs leaves time for the others.
 func (a *attempts) attempt(ctx context.Context, n *node, shares int) ([]byte, *failure) {
+	if a.isSlow && shares > 1 {
+		// Only a node that responds gets all the time.
+		if failed := a.fetchIndex(ctx, n, shares); failed != nil {
+			return nil, failed
+		}
+	}
 	if a.effect == Once || a.isSlow {
 		shares = 1
 	}
@@ -212,10 +218,7 @@ func (a *attempts) attempt(ctx context.Context, n *node, shares int) ([]byte, *f
 
 func (a *attempts) sendWithCurrentIndex(ctx context.Context, n *node, shares int) ([]byte, *failure) {
 	if a.effect == Change && a.cluster.index.Load() == 0 {
-		// Only the response's index matters. An operator's certificate may not make this call, and some changes are
-		// meant for a node that is sealed or has no quorum.
-		_, failed := a.send(ctx, n, shares, "Access/GetCaller", []byte("{}"), 0)
-		if failed != nil && (failed.Reason == conclaveerr.Unreachable || failed.Reason == conclaveerr.DeadlineExceeded) {
+		if failed := a.fetchIndex(ctx, n, shares); failed != nil {
 			return nil, failed
 		}
 	}
@@ -226,6 +229,16 @@ func (a *attempts) sendWithCurrentIndex(ctx context.Context, n *node, shares int
 		a.cluster.firstIndex.CompareAndSwap(nil, &index)
 	}
 	return a.sendCall(ctx, n, shares, index)
+}
+
+// fetchIndex makes a call for the log index in its response, and fails only if there is no response. An operator's
+// certificate may not make this call, and some changes are meant for a node that is sealed or has no quorum.
+func (a *attempts) fetchIndex(ctx context.Context, n *node, shares int) *failure {
+	_, failed := a.send(ctx, n, shares, "Access/GetCaller", []byte("{}"), 0)
+	if failed != nil && (failed.Reason == conclaveerr.Unreachable || failed.Reason == conclaveerr.DeadlineExceeded) {
+		return failed
+	}
+	return nil
 }
 
 func (a *attempts) sendCall(ctx context.Context, n *node, shares int, minIndex uint64) ([]byte, *failure) {
