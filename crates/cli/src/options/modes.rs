@@ -169,6 +169,12 @@ pub const MODES: &[Mode] = &[
     },
     Mode {
         commands: &["bench"],
+        condition: With(&["compare"]),
+        ignored: &["addr", "ca_cert", "token_file", "profile"],
+        explanation: "with --compare, which starts its own clusters",
+    },
+    Mode {
+        commands: &["bench"],
         condition: With(&["keys"]),
         ignored: &["warm_up"],
         explanation: "with --keys",
