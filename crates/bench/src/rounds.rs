@@ -90,9 +90,9 @@ pub(crate) async fn sample(
             try_join_all(benches.iter_mut().map(|bench| bench.activate_keys(count))).await?;
         }
 
-        for round in 0..rounds {
+        for (round, number) in (0..rounds).zip(1..) {
             for measurement in stage {
-                progress(&format!("round {} of {rounds}: {}", round + 1, measurement.name));
+                progress(&format!("round {number} of {rounds}: {}", measurement.name));
                 for target in turns(targets.len(), round) {
                     let taken = &mut samples[target][round];
                     let sample = benches[target].measure(measurement, taken, options.span).await;
