@@ -1,6 +1,6 @@
 //! What is in the memory of running nodes. Nodes forbid tracing, so this needs root:
 //!
-//!     CONCLAVE_BIN=$PWD/target/release/conclave cargo test --workspace --test memory
+//!     CONCLAVE_BIN=$PWD/target/packaged/conclave cargo test --workspace --test memory
 #![allow(
     deprecated,
     reason = "age prefers post-quantum recipients, but custodians have X25519 keys"

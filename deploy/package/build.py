@@ -19,12 +19,14 @@ import chart  # noqa: E402
 import checksums  # noqa: E402
 import deb  # noqa: E402
 import image  # noqa: E402
+import optimization_profile  # noqa: E402
 import python_sdk  # noqa: E402
 import rpm  # noqa: E402
 import tag  # noqa: E402
 import tarball  # noqa: E402
 from dependencies import licenses, sbom  # noqa: E402
-from release import MODULE, ROOT, WORKSPACE, Program, Release, release_directory, source_time  # noqa: E402
+from program import compile_program  # noqa: E402
+from release import MODULE, ROOT, WORKSPACE, Program, Release, source_time  # noqa: E402
 from targets import target_of  # noqa: E402
 
 DEFAULT_OUT = ROOT / "target/dist"
@@ -84,7 +86,7 @@ def parse_arguments() -> argparse.Namespace:
     if options.bin and not (options.bin.is_file() and os.access(options.bin, os.X_OK)):
         parser.error(f"{options.bin} is not an executable file")
     if has_package and options.bin and not options.bin.resolve().with_name(MODULE).is_file():
-        parser.error(f"{MODULE} is not beside {options.bin}; build both with `cargo build --release`")
+        parser.error(f"{MODULE} is not beside {options.bin}; build both with deploy/package/program.py")
     if options.revision is not None and not re.fullmatch(r"[0-9]+(\.[0-9]+)*", options.revision):
         parser.error("--revision takes digits and dots, such as 2 or 20261227.1")
     # rpmbuild would expand a percent sign.
@@ -104,6 +106,8 @@ def describe(options: argparse.Namespace, work: Path) -> Release:
         tag.check_checkout(options.tag)
     if options.bin:
         check_platform(options.bin.resolve(), options.only)
+    elif is_tagged:
+        optimization_profile.check_current()
 
     program = Program.at(options.bin.resolve() if options.bin else compile_program())
     tag.check_program(program, is_tagged, options.allow_debug)
@@ -124,12 +128,6 @@ def check_platform(program: Path, kinds: list[str]) -> None:
     if "image" in kinds and not target.is_native:
         advice = f"build it on {target.name}, or choose other artifacts with --only"
         raise SystemExit(f"error: the image takes its libraries from this machine; {advice}")
-
-
-def compile_program() -> Path:
-    """Builds the release program and the module beside it, and returns the program's path."""
-    subprocess.run(["cargo", "build", "--release", "--locked", "--bin", "conclave", "--lib"], cwd=ROOT, check=True)
-    return release_directory() / "conclave"
 
 
 def publish(files: list[Path], out: Path) -> None:

@@ -27,7 +27,7 @@ SERVER = "conclave-server"
 @functools.cache
 def crate_graph(target: Target, package: str) -> dict[str, set[str]]:
     """Returns the direct dependencies of the program and of each crate in it. The project's crates are the program."""
-    selection = ["--package", package, "--target", target.triple]
+    selection = ["--package", package, "--target", target.triple, "--no-default-features"]
     tree = run("cargo", "tree", "--locked", *selection, "--edges=normal,no-proc-macro", "--prefix=depth")
     foreign = {(it["name"], it["version"]): crate_url(it) for it in metadata(target)["packages"] if it["source"]}
     graph: dict[str, set[str]] = {}

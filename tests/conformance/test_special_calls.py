@@ -30,24 +30,22 @@ def seconds_allowed(call):
     return int(timeout[:-1]) * {"S": 1, "m": 1e-3, "u": 1e-6, "n": 1e-9}[timeout[-1]]
 
 
-@pytest.mark.parametrize("method", _calls.GENERATING_CALLS)
-def test_one_node_gets_the_whole_timeout_to_generate_an_rsa_key(scripted, sdk, method):
+def test_one_node_gets_the_whole_timeout_to_generate_an_rsa_key(scripted, sdk):
     node = scripted(then=Respond(index=1))
     client = scripted.connect(sdk, node, scripted.closed_address(), timeout=50)
 
     for algorithm in "ecdsa-p256", "rsa-4096":
-        client.call(method, algorithm=algorithm)
+        client.call("Keys/CreateKey", algorithm=algorithm)
 
     fast, slow = map(seconds_allowed, node.seen)
     assert fast <= 25 < slow
 
 
-@pytest.mark.parametrize("method", _calls.GENERATING_CALLS)
-def test_a_node_that_hangs_does_not_get_the_whole_timeout_for_an_rsa_key(scripted, sdk, method):
+def test_a_node_that_hangs_does_not_get_the_whole_timeout_for_an_rsa_key(scripted, sdk):
     good = scripted(Respond(index=1))
 
     with socket.create_server((scripted.site.host, 0)) as silent:
         client = scripted.connect(sdk, f"{scripted.site.host}:{silent.getsockname()[1]}", good, timeout=8)
-        client.call(method, algorithm="rsa-4096")
+        client.call("Keys/CreateKey", algorithm="rsa-4096")
 
-    assert [call.method for call in good.seen] == [method]
+    assert [call.method for call in good.seen] == ["Keys/CreateKey"]

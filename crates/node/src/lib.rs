@@ -3,8 +3,8 @@
 //! Start reading at `node/mod.rs`, which has the startup and shutdown sequence. Only [`process`] reads the clock, draws
 //! entropy and contains `unsafe` code.
 //!
-//! Request handling is in `conclave-api`, the state machine in `conclave-core`, and replication in `conclave-raft`. This
-//! crate is optimised in a release build, so code that does not run in a node belongs in `conclave-server`.
+//! Request handling is in `conclave-api`, the state machine in `conclave-core`, and replication in `conclave-raft`. Code
+//! that does not run in a node belongs in `conclave-server`.
 //!
 //! Tests: `.ci/test node`.
 

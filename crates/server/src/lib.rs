@@ -3,8 +3,6 @@
 //! These are the development cluster (`dev`), the Kubernetes plugin (`kms-plugin`), `bench`, and the [`offline`] commands,
 //! which restore, migrate and verify files. `server` runs `conclave-node`, and the other subcommands are in `conclave-cli`.
 //!
-//! A release build does not optimise this crate, so nothing in it may run for each request or handle a node's secrets.
-//!
 //! Tests: `.ci/test server`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
