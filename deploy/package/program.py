@@ -27,10 +27,17 @@ def main() -> int:
 def compile_program() -> Path:
     """Builds the program and the module beside it, and returns the program's path."""
     folder = release_directory().with_name(PROFILE)
-    built = compile_with(optimization_profile.compiler_flags(folder))
+    built = compile_with(optimization_profile.compiler_flags(folder) + linker_flags())
 
     shutil.copy2(built.with_name(MODULE), folder)
     return Path(shutil.copy2(built, folder))
+
+
+def linker_flags() -> list[str]:
+    """Merges identical functions where Rust links with its own LLD. The GNU linker cannot do that."""
+    libraries = Path(run("rustc", "--print", "target-libdir").strip())
+    uses_lld = libraries.parent.name == "x86_64-unknown-linux-gnu" and (libraries.parent / "bin/gcc-ld").is_dir()
+    return ["-Clink-arg=-Wl,--icf=all"] if uses_lld else []
 
 
 def compile_with(flags: list[str]) -> Path:

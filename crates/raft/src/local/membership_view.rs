@@ -22,6 +22,18 @@ impl LocalMember {
         self.server(|now| now.state == ServerState::Leader) == Some(true)
     }
 
+    /// Returns when this member is not the leader, or begins to stop.
+    pub(crate) async fn leadership_ends(&self) {
+        let Some(raft) = self.raft.get() else { return };
+        let mut metrics = raft.server_metrics();
+
+        tokio::select! {
+            biased;
+            _ = metrics.wait_until(|now| now.state != ServerState::Leader) => {}
+            () = self.stops() => {}
+        }
+    }
+
     /// The leader that this member knows of.
     pub(crate) fn leader(&self) -> Option<(u64, Member)> {
         self.server(|server| {

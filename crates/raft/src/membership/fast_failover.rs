@@ -87,7 +87,11 @@ pub(crate) async fn watch_leader(peers: Arc<PeerTracker>) {
         if std::mem::replace(&mut watched, followed) != followed {
             silent_checks.store(0, Ordering::Relaxed);
         }
-        let Some(leader) = followed else { continue };
+        let Some(leader) = followed else {
+            // The checks would be a third of an idle leader's wakeups.
+            local.leadership_ends().await;
+            continue;
+        };
         let peers = peers.clone();
         match silent_checks.fetch_add(1, Ordering::Relaxed).wrapping_add(1) {
             OVERDUE_CHECKS => drop(tokio::spawn(peers.probe_overdue(leader, silence))),

@@ -29,6 +29,24 @@ async fn a_transfer_completes_before_the_election_timeout() {
     assert!(all.iter().all(|digest| *digest == all[0]), "{all:?}");
 }
 
+/// A leader watches no other leader. The election needs its vote, so it must start to watch again.
+#[tokio::test(start_paused = true)]
+async fn a_former_leader_helps_to_replace_its_silent_successor() {
+    let world = RaftTestCluster::new(3);
+    let members = world.form().await;
+    let (former, _) = leader_of(&members).await;
+    tokio::time::sleep(ELECTION).await;
+    let successor = former.node.transfer_leadership_away(IN_TIME).await.unwrap();
+    propose(&former.node, 1).await.unwrap();
+
+    world.cut(successor, true);
+    tokio::time::sleep(ELECTION).await;
+
+    let others = members.into_iter().filter(|member| member.id() != successor);
+    let others = Vec::from_iter(others);
+    propose(&leader_of(&others).await.0.node, 2).await.unwrap();
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_lost_transfer_request_is_retried() {
     let world = RaftTestCluster::new(3);

@@ -100,7 +100,7 @@ fn record(cli: &Cli, mut budget: InstructionBudget, valgrind: String) -> Result<
 /// Requires a release build on x86-64 with AVX2 and AES-NI: the ciphers run other code on other CPUs.
 fn check_machine() -> Result<(), String> {
     if cfg!(debug_assertions) {
-        return Err("the budget is for what ships: build this with --release".to_owned());
+        return Err("the budget is for a release build: build this with --release".to_owned());
     }
     #[cfg(target_arch = "x86_64")]
     if std::is_x86_feature_detected!("avx2") && std::is_x86_feature_detected!("aes") {
