@@ -22,7 +22,7 @@ pub struct BenchArgs {
     /// Writes to send to each cluster before writes are measured, so that its bounded queues are full
     #[arg(long, value_name = "N", default_value_t = 200_000)]
     pub warm_up: u64,
-    /// Measure only these rows and their baselines
+    /// Measure only these rows, and their baselines unless --compare is given
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
     /// Run the scaling benchmark instead: compare the cost of commands and timer ticks with N keys and with 1,000

@@ -345,11 +345,7 @@ pub(crate) fn rows_named(only: &[String]) -> Result<Vec<ReportRowSpec>, Error> {
     if let Some(unknown) = only.iter().find(|name| !known(name)) {
         let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();
         let message = format!("--only {unknown}: unknown row; valid rows: {}", names.join(" "));
-        return Err(Error::new(
-            Reason::InvalidArgument,
-            message,
-            "pass one of these rows, or omit --only",
-        ));
+        return Err(Error::new(Reason::InvalidArgument, message, "pass one of these rows"));
     }
 
     let is_wanted =

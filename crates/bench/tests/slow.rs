@@ -87,9 +87,11 @@ fn two_programs_are_compared_on_clusters_that_leave_nothing_behind() -> Result<(
     let work = tempfile::tempdir()?;
     let here = work.path();
     let program = Path::new(PROGRAM).with_file_name("conclave").display().to_string();
+    std::os::unix::fs::symlink(&program, here.join("old"))?;
 
-    let compare = ["--compare", &program, &program, "--only", "idle_memory", "--json", "pair.json"];
+    let compare = ["--compare", "old", &program, "--only", "idle_memory", "--json", "pair.json"];
     let out = bench(here, &compare)?;
+    fs::remove_file(here.join("old"))?;
 
     ensure(out.status.success(), || String::from_utf8_lossy(&out.stderr).into_owned())?;
     let report: Value = serde_json::from_slice(&fs::read(here.join("pair.json"))?)

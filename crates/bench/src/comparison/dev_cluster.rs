@@ -38,7 +38,8 @@ impl DevCluster {
         let dir = folder.path().join("dev");
         let log = folder.path().join("stderr");
 
-        let mut command = Command::new(program);
+        // A bare name would be looked up in `PATH`.
+        let mut command = Command::new(Path::new(".").join(program));
         command.args(["dev", "--base-port", "0", "--dir"]).arg(&dir);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
         command.stderr(File::create(&log).map_err(|error| failed(&error))?);

@@ -43,7 +43,7 @@ pub(super) fn check_encoding(headers: &HeaderMap) -> Result<(), Status> {
     Err(status)
 }
 
-/// Reads the first message of a request, and discards the rest of the body.
+/// Reads a request, which must be exactly one message.
 pub(super) async fn read_message(mut body: Body, limit: usize) -> Result<Bytes, Status> {
     let mut received = Bytes::new();
     let end = loop {
@@ -57,9 +57,15 @@ pub(super) async fn read_message(mut body: Body, limit: usize) -> Result<Bytes, 
         received = append(received, chunk, end.unwrap_or(0));
     };
 
-    // Over HTTP/2 an unread body resets the stream.
-    while next_chunk(&mut body).await?.is_some() {}
-    Ok(received.slice(PREFIX_BYTES..end))
+    // Over HTTP/2 an unread body resets the stream. Discarding further messages would let a request stay open forever.
+    let mut extra_bytes = received.len() - end;
+    while extra_bytes == 0 {
+        match next_chunk(&mut body).await? {
+            Some(chunk) => extra_bytes = chunk.len(),
+            None => return Ok(received.slice(PREFIX_BYTES..end)),
+        }
+    }
+    Err(Status::internal("the request has more than one message"))
 }
 
 /// Returns the offset at which the first message ends, once its prefix has arrived.
@@ -175,7 +181,6 @@ mod tests {
     async fn a_message_is_read_however_it_is_split() {
         for chunk_bytes in 1..=2 * FRAME.len() {
             assert_eq!(read(FRAME, chunk_bytes).await.unwrap(), "messages");
-            assert_eq!(read(&FRAME.repeat(2), chunk_bytes).await.unwrap(), "messages");
             assert_eq!(read(&[0; PREFIX_BYTES], chunk_bytes).await.unwrap(), "");
         }
     }
@@ -187,6 +192,23 @@ mod tests {
         }
         assert_eq!(read(b"\x01\0\0\0\x01a", 3).await, Err(Code::Internal));
         assert_eq!(read(b"\0\0\0\0\x09", 3).await, Err(Code::OutOfRange));
+    }
+
+    #[tokio::test]
+    async fn anything_after_the_message_is_refused() {
+        for extra in [FRAME, b"\0", b"\0\0\x20\0\0"] {
+            let request = [FRAME, extra].concat();
+            for chunk_bytes in 1..=request.len() {
+                assert_eq!(read(&request, chunk_bytes).await, Err(Code::Internal));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn an_empty_chunk_may_end_the_request() {
+        let chunks = Chunks([Bytes::from_static(FRAME), Bytes::new()].into());
+
+        assert_eq!(read_message(Body::new(chunks), LIMIT).await.unwrap(), "messages");
     }
 
     #[test]
