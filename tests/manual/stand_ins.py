@@ -28,7 +28,7 @@ STAND_INS = [
     StandIn(r"cargo run (?:--release )?(?:--locked )?-- (.*)", "the binary under test", r"conclave \1"),
     StandIn(r"cargo run [^;&|]*--example (\w+)", "the example built by .ci/run build", r"/run/manual/examples/\1"),
     StandIn(rf"cargo test{ARGUMENTS}", ".ci/run test slow-tests simulation"),
-    StandIn(rf"cargo (fmt|clippy|doc|protogen|deny){ARGUMENTS}", ".ci/run lint clippy deny"),
+    StandIn(rf"cargo (fmt|clippy|doc|protogen|deny){ARGUMENTS}", ".ci/run lint clippy deny rustdoc"),
     StandIn(rf"cargo simulate{ARGUMENTS}", ".ci/run simulation mutants"),
     StandIn(rf"cargo run [^;&|]*(-p|--package|--bin) jepsen-like{ARGUMENTS}", ".ci/run scenarios"),
     StandIn(rf"cargo run [^;&|]*--bin instructions{ARGUMENTS}", ".ci/run instructions"),

@@ -3,10 +3,12 @@
 import contextlib
 
 import pytest
-from support import Site
+from support import FULL, Site
 
-# `clients/key_protect.py` runs the tests in this directory, with the variables that they need.
-collect_ignore = ["clients"]
+# These download and run the test suites of other projects, which takes minutes.
+FULL_SCALE_ONLY = ["test_aws_moto.py", "test_key_protect_sdks.py"]
+# `clients/key_protect.py` runs the tests in `clients`, with the variables that they need.
+collect_ignore = ["clients", *([] if FULL else FULL_SCALE_ONLY)]
 # A node generates RSA keys at a lower priority than its own. If that is below the priority of the other tests, they can
 # delay the key beyond the call's deadline, and most clients can neither extend the deadline nor retry.
 RSA_NICENESS = -10

@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Hidden steps of docs/operations/sites.md. The workstation is also s3.example.org.
 
+BUCKET_HOST='192.0.2.100 s3.example.org'
+TRUST=(install -D -m 0644 /dev/stdin /etc/ssl/certs/ca-certificates.crt)
+
 start-bucket() {
     local programs=/run/manual/clone/target/ci-tools/programs/bin
     conclave pki issue --dir pki --node 99 --host s3.example.org
@@ -19,22 +22,25 @@ endpoint = "https://s3.example.org"
 credentials_file = "/etc/conclave/s3.credentials"
 recipient = "$($programs/age-keygen -y backup.identity)"
 END
+    "${TRUST[@]}" <pki/ca.pem
+    echo "$BUCKET_HOST" >>/etc/hosts
 }
 
+# install-with-bucket HOST...: installs and starts these nodes.
 install-with-bucket() {
-    local host trust=(install -D -m 0644 /dev/stdin /etc/ssl/certs/ca-certificates.crt)
-    start-bucket
-    "${trust[@]}" <pki/ca.pem
-    echo '192.0.2.100 s3.example.org' >>/etc/hosts
-    for host in kms-{1,2,3,4}; do
+    local host
+    for host in "$@"; do
         prepare-host "$host"
         cat offsite.toml >>"pki/hosts/$host.example.org/conclave.toml"
         scp "pki/hosts/$host.example.org"/* s3.credentials "$host:/etc/conclave/"
-        tail -1 /etc/hosts | on "$host" tee -a /etc/hosts
-        on "$host" "${trust[@]}" <pki/ca.pem
+        on "$host" tee -a /etc/hosts <<<"$BUCKET_HOST"
+        on "$host" "${TRUST[@]}" <pki/ca.pem
         on "$host" chown conclave: /etc/conclave/{node.key,s3.credentials}
         on "$host" systemctl start conclave
     done
+}
+
+initialize-with-bucket() {
     # shellcheck source=/dev/null
     . pki/env
     wait-for conclave operator init --client-cert pki/alice.pem --client-key pki/alice.key \
