@@ -10,23 +10,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 ///
 /// The hasher has a fixed seed, so that simulations are repeatable. The size of a shard bounds the cost of collisions.
 pub(super) struct EvictingMap<K, V> {
-    entries: IndexMap<K, V, FixedState>,
-    /// Whether the entry at the same place has been read. Inside the entry, the flag would be padded to eight bytes.
-    was_read: Vec<AtomicBool>,
+    entries: IndexMap<K, (V, AtomicBool), FixedState>,
     draws: u64,
 }
 
 impl<K, V> Default for EvictingMap<K, V> {
     fn default() -> Self {
-        Self { entries: IndexMap::default(), was_read: Vec::new(), draws: 0 }
+        Self { entries: IndexMap::default(), draws: 0 }
     }
 }
 
 impl<K: Hash + Eq, V> EvictingMap<K, V> {
     pub(super) fn get(&self, key: &K) -> Option<&V> {
-        let (place, _, value) = self.entries.get_full(key)?;
-        let was_read = &self.was_read[place];
-
+        let (value, was_read) = self.entries.get(key)?;
         // A store would take the cache line away from the other readers.
         if !was_read.load(Ordering::Relaxed) {
             was_read.store(true, Ordering::Relaxed);
@@ -35,19 +31,11 @@ impl<K: Hash + Eq, V> EvictingMap<K, V> {
     }
 
     pub(super) fn insert(&mut self, key: K, value: V) {
-        match self.entries.insert_full(key, value) {
-            (place, Some(_)) => *self.was_read[place].get_mut() = false,
-            (_, None) => self.was_read.push(AtomicBool::new(false)),
-        }
+        self.entries.insert(key, (value, AtomicBool::new(false)));
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
-        self.remove_at(self.entries.get_index_of(key)?)
-    }
-
-    fn remove_at(&mut self, place: usize) -> Option<V> {
-        self.was_read.swap_remove(place);
-        self.entries.swap_remove_index(place).map(|(_, value)| value)
+        self.entries.swap_remove(key).map(|(value, _)| value)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -60,8 +48,8 @@ impl<K: Hash + Eq, V> EvictingMap<K, V> {
             self.draws += 1;
             let place =
                 (self.entries.hasher().hash_one(self.draws) as usize).checked_rem(self.len())?;
-            if !std::mem::take(self.was_read[place].get_mut()) {
-                return self.remove_at(place);
+            if !std::mem::take(self.entries[place].1.get_mut()) {
+                return self.entries.swap_remove_index(place).map(|(_, (value, _))| value);
             }
         }
     }
@@ -90,19 +78,6 @@ mod tests {
     #[test]
     fn most_of_a_working_set_that_is_slightly_too_large_stays() {
         assert!(hits((0..1_100).cycle().take(22_000)) > 15_000);
-    }
-
-    #[test]
-    fn an_entry_keeps_its_second_chance_when_a_removal_moves_it() {
-        let mut map = EvictingMap::default();
-        (0..3).for_each(|key| map.insert(key, ()));
-        map.insert(1, ());
-        map.get(&2);
-
-        map.remove(&0);
-
-        let flags = map.was_read.iter().map(|flag| flag.load(Ordering::Relaxed));
-        assert_eq!(Vec::from_iter(map.entries.keys().zip(flags)), [(&2, true), (&1, false)]);
     }
 
     #[test]
