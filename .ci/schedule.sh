@@ -1,34 +1,143 @@
 # shellcheck shell=bash
 # Runs the sections of `.ci/run`, alone or side by side, and reports the time that each one took.
+# The caller defines SECTIONS, SELECTED, BUILDS, PARTS and BIN, and the functions `run_all`, `prepare_section` and `section_NAME`.
+
+# shellcheck source=results.sh
+. "${BASH_SOURCE[0]%/*}/results.sh"
 
 readonly LOGS=target/ci-logs
+readonly USAGE='usage: .ci/run [--resume | --status] [--since COMMIT] [SECTION...]'
 
-# Runs one section in a subshell. Its output goes to its log, which is printed if the section fails or $VERBOSE is set.
+# Does what the arguments of `.ci/run` ask for.
+main() {
+    local name
+    parse_arguments "$@"
+
+    if [ "$mode" = --status ]; then
+        [ "${#named[@]}" != 0 ] || mapfile -t named < <(parts_of "${SELECTED[@]}")
+        print_results "$since" "${named[@]}"
+        return
+    fi
+
+    start_run
+    [ "${#named[@]}" != 0 ] || run_all
+    for name in "${named[@]}"; do
+        prepare_section "$name"
+        VERBOSE=1 run_section "$name"
+        stop_on_failure
+    done
+    stop_on_failure
+    report
+}
+
+# Sets `mode`, `since` and `named`.
+parse_arguments() {
+    mode='' since='' named=()
+    while [ $# -gt 0 ]; do
+        case $1 in
+            --resume | --status) mode=$1 ;;
+            --since)
+                shift
+                is_since HEAD "${1:-}" || refuse "--since needs the checked-out commit or an earlier one, not '${1:-}'"
+                since=$1
+                ;;
+            -*) refuse "no option '$1'" ;;
+            *)
+                check_name "$1"
+                mapfile -t -O "${#named[@]}" named < <(parts_of "$1")
+                ;;
+        esac
+        shift
+    done
+
+    [ -z "$since" ] || [ -n "$mode" ] || refuse "--since needs --resume or --status"
+    if [ "$mode" = --resume ] && [[ $(checkout_commit) == *+ ]]; then
+        refuse "no recorded result covers the checkout's uncommitted changes; commit them, or leave out --resume"
+    fi
+    since=$(git rev-parse "${since:-HEAD}")
+}
+
+check_name() {
+    local section=${1%%:*}
+    is_among "$section" "${SECTIONS[@]}" || refuse "no section '$section'; there are: ${SECTIONS[*]}"
+    if [ "$section" != "$1" ] && ! is_among "$1" "$(parts_of "$section" | xargs)"; then
+        refuse "no part '$1'; the parts of $section are: ${PARTS[$section]:-none}"
+    fi
+}
+
+refuse() {
+    printf '.ci/run: %s\n%s\n' "$1" "$USAGE" >&2
+    exit 2
+}
+
+is_among() {
+    [[ " ${*:2} " == *" $1 "* ]]
+}
+
+# Prints the given names, but `SECTION:PART` for each part of a section that has parts.
+parts_of() {
+    local name part
+    for name in "$@"; do
+        [ -n "${PARTS[$name]:-}" ] || echo "$name"
+        for part in ${PARTS[$name]:-}; do
+            echo "$name:$part"
+        done
+    done
+}
+
+# The logs of earlier runs stay, because a resumed run does not repeat their sections.
+start_run() {
+    mkdir -p "$LOGS"
+    state=$(mktemp -d)
+    touch "$state/times" "$state/failed"
+    lanes=()
+
+    trap 'rm -r "$state"' EXIT
+    trap interrupt INT TERM
+}
+
+# Runs one section or part in a subshell. Its output goes to its log, which is printed if it fails or $VERBOSE is set.
 run_section() {
-    local name=$1 began=$SECONDS status TIMEFORMAT='%0R %0U %0S' wall user system
+    local name=$1 began=$SECONDS status TIMEFORMAT='%0R %0U %0S' wall user system commit program=- result=passed
+    if [ "$mode" = --resume ] && ! is_among "$name" "${BUILDS[@]}" && has_passed_since "$name" "$since"; then
+        add_to_report "$name" "$began" 0 0 "passed earlier"
+        return
+    fi
+
+    local section=${name%%:*}
+    local command=("section_${section//-/_}" "${name#*:}")
+    commit=$(checkout_commit)
+    is_among "$name" "${BUILDS[@]}" || program=$(program_commit)
     echo "=== [$began s] $name"
+
     # A function that is called as a condition ignores `set -e`, so the status is read afterwards.
     set +e
     if [ -n "${VERBOSE:-}" ]; then
-        (time { (set -e && "section_${name//-/_}") 2>&1 | tee "$LOGS/$name.log"; }) 2>"$LOGS/$name.time"
+        (time { (set -e && "${command[@]}") 2>&1 | tee "$LOGS/$name.log"; }) 2>"$state/$name.time"
     else
-        (time { (set -e && "section_${name//-/_}") >"$LOGS/$name.log" 2>&1 </dev/null; }) 2>"$LOGS/$name.time"
+        (time { (set -e && "${command[@]}") >"$LOGS/$name.log" 2>&1 </dev/null; }) 2>"$state/$name.time"
     fi
     status=$?
     set -e
-    read -r wall user system < <(tail -n 1 "$LOGS/$name.time")
-    printf '%-16s %8d %8d %8d  %s\n' "$name" "$began" "$wall" "$((user + system))" \
-        "$([ "$status" = 0 ] && echo passed || echo FAILED)" >>"$LOGS/times"
-    echo "=== [$SECONDS s] $name took $wall s"
+
     if [ "$status" != 0 ]; then
-        echo "$name" >>"$LOGS/failed"
+        result=FAILED
+        echo "$name" >>"$state/failed"
     fi
+    read -r wall user system < <(tail -n 1 "$state/$name.time")
+    add_to_report "$name" "$began" "$wall" "$((user + system))" "$result"
+    record_result "$name" "$commit" "$program" "$result" "$wall"
+    echo "=== [$SECONDS s] $name took $wall s"
+}
+
+add_to_report() {
+    printf '%-32s %8d %8d %8d  %s\n' "$@" >>"$state/times"
 }
 
 # Runs the sections one after the other. A failure does not stop the later ones.
 run_lane() {
     local name
-    for name in "$@"; do
+    for name in $(parts_of "$@"); do
         run_section "$name"
     done
 }
@@ -57,10 +166,10 @@ wait_for_lanes() {
 # Counts each of the given sections as failed if it has not run to its end.
 require_sections() {
     local name
-    for name in "$@"; do
-        if ! grep -q "^$name " "$LOGS/times"; then
+    for name in $(parts_of "$@"); do
+        if ! grep -q "^$name " "$state/times"; then
             echo "the section did not run to its end" >>"$LOGS/$name.log"
-            echo "$name" >>"$LOGS/failed"
+            echo "$name" >>"$state/failed"
         fi
     done
 }
@@ -68,18 +177,18 @@ require_sections() {
 # Prints the times, and then the end of each failed section's log, where a reader of a truncated output sees it.
 report() {
     local name
-    printf '\n%-16s %8s %8s %8s\n' section 'start s' 'wall s' 'CPU s'
-    sort -n -k 2 "$LOGS/times"
+    printf '\n%-32s %8s %8s %8s\n' section 'start s' 'wall s' 'CPU s'
+    sort -n -k 2 "$state/times"
     echo "=== [$SECONDS s] done; the logs are in $LOGS"
     while read -r name; do
         tail -n 150 "$LOGS/$name.log"
         echo ".ci/run: this section failed: $name"
-    done <"$LOGS/failed"
+    done <"$state/failed"
 }
 
 # Ends the run if a section has failed.
 stop_on_failure() {
-    if [ -s "$LOGS/failed" ]; then
+    if [ -s "$state/failed" ]; then
         report
         exit 1
     fi
@@ -89,10 +198,3 @@ interrupt() {
     [ "${#lanes[@]}" = 0 ] || kill -- "${lanes[@]/#/-}" 2>/dev/null
     exit 130
 }
-
-lanes=()
-rm -rf "$LOGS"
-mkdir -p "$LOGS"
-: >"$LOGS/times"
-: >"$LOGS/failed"
-trap interrupt INT TERM
