@@ -1,10 +1,11 @@
 """Refuses models and statements that would change a tenant or record ID without encrypting the row's values again."""
 
+import functools
 import weakref
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from sqlalchemy import Column, Connection, Engine, Insert, Update, event
+from sqlalchemy import Column, Connection, Engine, Insert, Update, __version__, event, inspect
 from sqlalchemy.orm import Mapper, ORMExecuteState, Session
 
 from ._attribute import EncryptedAttribute
@@ -96,6 +97,28 @@ def _refuse_bulk_plaintexts(state: ORMExecuteState) -> None:
         return
 
     rows = [state.parameters] if isinstance(state.parameters, Mapping) else state.parameters or []
-    for key in set(_value_keys(state.statement)).union(*rows):
-        if isinstance(key, str) and isinstance(getattr(state.bind_mapper.class_, key, None), EncryptedAttribute):
+    _refuse_encrypted_keys(state.bind_mapper, set(_value_keys(state.statement)).union(*rows))
+
+
+def _refuse_encrypted_keys(mapper: Mapper[Any], keys: Iterable[object]) -> None:
+    for key in keys:
+        if isinstance(key, str) and isinstance(getattr(mapper.class_, key, None), EncryptedAttribute):
             raise UnsupportedOperationError(f"a bulk statement cannot encrypt {key}; {USE_OBJECTS}")
+
+
+def _checking_mappings(method: Callable[..., None]) -> Callable[..., None]:
+    @functools.wraps(method)
+    def checked(session: Session, mapper: Any, mappings: Iterable[Any], *args: Any, **kwargs: Any) -> None:
+        rows = list(mappings)
+        if entity := inspect(mapper, raiseerr=False):
+            _refuse_encrypted_keys(entity.mapper, {key for row in rows for key in dict(row)})
+
+        method(session, mapper, rows, *args, **kwargs)
+
+    return checked
+
+
+# In SQLAlchemy 2.0, these methods drop the values of an encrypted attribute, and call no hook that could refuse them.
+if __version__.startswith("2.0."):
+    for _name in "bulk_insert_mappings", "bulk_update_mappings":
+        setattr(Session, _name, _checking_mappings(getattr(Session, _name)))
