@@ -2,7 +2,8 @@
 """Makes the fixtures of a release with that release's own binary.
 
 Writes tests/fixtures/releases/RELEASE/, which the tests find by themselves; see the
-README there. Needs age, openssl and ssh-keygen, and takes about five minutes.
+README there. Needs age, openssl, ssh-keygen and OpenSSH's software security key, and
+takes about five minutes.
 """
 
 import argparse
@@ -24,17 +25,25 @@ from typing import Any
 
 from generator import (
     algorithms,
+    approval_requests,
+    audit_report,
     auto_unseal,
     contents,
+    custodians,
+    dual_control,
     erasure,
     extensions,
     front_ends,
     https,
     key_settings,
+    local_messages,
     narrow_access,
+    object_lifecycle,
     objects,
+    people,
     policies,
     probes,
+    setup_plan,
 )
 from generator.cluster import NAME, NODES, Cluster, FixtureError, wait
 from generator.contents import Contents
@@ -107,7 +116,7 @@ def make(cluster: Cluster, example: Path, is_killed: bool) -> tuple[bytes, bytes
         "origin": str(cluster.root),
         "leader": leader,
         "clock_s": int(time.time()) + 1,
-        "file_probes": [probes.record(cluster, it) for it in probes.files(cluster)],
+        "file_probes": [probes.record(cluster, it) for it in (*probes.files(cluster), *stored.file_probes)],
     }
     manifest["cluster_probes"], manifest["cluster_requests"] = twice(cluster, archive, lambda: reopen(cluster, stored))
     if cluster.has("operator snapshot"):
@@ -123,43 +132,23 @@ def make(cluster: Cluster, example: Path, is_killed: bool) -> tuple[bytes, bytes
 
 
 def populate(cluster: Cluster, is_killed: bool) -> Contents:
-    """Fills a new cluster. One fixture gets plain shares, the other age shares and auto-unseal."""
+    """Fills a new cluster. One fixture gets plain shares, the other age shares, a setup plan and auto-unseal."""
     since_54ea8e5, since_d65ea7e5 = cluster.has("approval"), cluster.has("erasure")
     more_settings = erasure.FREQUENT_PASSES + auto_unseal.settings(cluster) if since_d65ea7e5 else ""
     cluster.configure(lambda n: extensions.settings(cluster, n) + more_settings if since_54ea8e5 else "")
     cluster.start()
     if since_d65ea7e5:
         erasure.block_node_1(cluster)
-    contents.initialize(cluster, with_age=is_killed)
-    stored = contents.fill(cluster)
-    if since_54ea8e5:
-        extensions.fill(cluster, stored)
-    if since_d65ea7e5:
-        algorithms.fill(cluster, stored, is_killed)
-        for subject in (front_ends, policies, erasure):
-            subject.fill(cluster, stored)
-    if cluster.has("kmip"):
-        for subject in (narrow_access, key_settings, objects):
-            subject.fill(cluster, stored)
-        for node in NODES:
-            cluster.by("olga", f"operator members site {node} site-{node}")
-    contents.wait_for_short_timers(cluster)
-    if since_54ea8e5:
-        if not is_killed:
-            extensions.save_backup(cluster)
-        extensions.rekey(cluster, with_age=is_killed)
-    if since_d65ea7e5:
-        if is_killed:
-            auto_unseal.enable(cluster)
-        cluster.stop(signal.SIGTERM)
-        erasure.keep_whole_log(cluster)
-        start(cluster)
-        erasure.save_receipts(cluster, stored)
-        erasure.postpone_passes(cluster)
-    if since_54ea8e5:
-        if is_killed:
-            extensions.copy_scheduled_backup(cluster, stored)
-        extensions.export_audit(cluster)
+
+    if is_killed and cluster.has("setup"):
+        setup_plan.initialize(cluster)
+        dual_control.use_and_remove(cluster)
+    else:
+        contents.initialize(cluster, with_age=is_killed)
+
+    stored = fill(cluster, is_killed)
+    operate(cluster, stored, is_killed)
+
     # Nodes write their state file every three seconds, counted from their start.
     # After a joint restart and the next write, all have the same time left.
     cluster.stop(signal.SIGTERM)
@@ -168,6 +157,65 @@ def populate(cluster: Cluster, is_killed: bool) -> Contents:
     wait("the state files", lambda: all(in_state_files(cluster, SYNCED_MARKER)))
     contents.last_changes(cluster, stored)
     return stored
+
+
+def fill(cluster: Cluster, is_killed: bool) -> Contents:
+    """Adds every kind of data that the release has. Each release is recognized by a verb that came with it."""
+    stored = contents.fill(cluster)
+    if cluster.has("approval"):
+        extensions.fill(cluster, stored)
+
+    if cluster.has("erasure"):
+        algorithms.fill(cluster, stored, is_killed)
+        for subject in (front_ends, policies, erasure):
+            subject.fill(cluster, stored)
+
+    if cluster.has("kmip"):
+        for subject in (narrow_access, key_settings, objects):
+            subject.fill(cluster, stored)
+        for node in NODES:
+            cluster.by("olga", f"operator members site {node} site-{node}")
+
+    if cluster.has("setup"):
+        cluster.by("olga", "operator snapshot end-offsite --yes")
+        people.fill(cluster)
+        for subject in (local_messages, object_lifecycle, approval_requests):
+            subject.fill(cluster, stored)
+        if is_killed:
+            stored.file_probes += setup_plan.keep_files(cluster)
+        else:
+            approval_requests.archive_one(cluster, stored)
+
+    contents.wait_for_short_timers(cluster)
+    return stored
+
+
+def operate(cluster: Cluster, stored: Contents, is_killed: bool) -> None:
+    """Runs ceremonies and erasure passes, and saves the backup and the auditor's files."""
+    since_54ea8e5, since_d65ea7e5, since_0_3_0 = map(cluster.has, ("approval", "erasure", "setup"))
+    if since_54ea8e5:
+        if not is_killed:
+            extensions.save_backup(cluster)
+        extensions.rekey(cluster, with_age=is_killed)
+    if since_0_3_0 and not is_killed:
+        custodians.fill(cluster, stored)
+
+    if since_d65ea7e5:
+        if is_killed:
+            auto_unseal.enable(cluster)
+        cluster.stop(signal.SIGTERM)
+        erasure.keep_whole_log(cluster)
+        start(cluster)
+        erasure.save_receipts(cluster, stored)
+        erasure.postpone_passes(cluster)
+
+    if since_54ea8e5:
+        if is_killed:
+            extensions.copy_scheduled_backup(cluster, stored)
+        if since_0_3_0:
+            people.suspend(cluster)
+            audit_report.save(cluster, stored, "report.html" if is_killed else "report.json")
+        extensions.export_audit(cluster)
 
 
 def start(cluster: Cluster) -> None:

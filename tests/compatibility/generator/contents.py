@@ -11,6 +11,7 @@ from .probe import Probe, Request
 LATE_MARKER = "acknowledged just before the stop"
 # Creates the key `orders`. The probes repeat it, to find its alias taken.
 CREATE_ORDERS = "key create orders --description 'Bestellungen, größer als 10 €' --label team=shop --label tier=1"
+OPERATOR_CERTIFICATE = "--client-cert pki/operator.pem --client-key pki/operator.key"
 
 
 @dataclass
@@ -30,6 +31,8 @@ class Contents:
     requests: list[Request] = field(default_factory=list)
     # Commands that continue what the release began.
     changes: list[Probe] = field(default_factory=list)
+    # Commands that read files which users keep, without a running cluster.
+    file_probes: list[Probe] = field(default_factory=list)
 
 
 def from_now(delta: timedelta) -> str:
@@ -44,11 +47,17 @@ def deal(cluster: Cluster, folder: str, with_age: bool) -> str:
     (cluster.root / folder).mkdir()
     options = "--threshold 3"
     for index in range(1, 6):
-        identity = f"{folder}/custodian-{index}.key"
-        cluster.tool(f"age-keygen -o {identity}")
-        recipient = cluster.tool(f"age-keygen -y {identity}").decode().strip()
+        recipient = new_recipient(cluster, f"{folder}/custodian-{index}.key")
         options += f" --recipient {recipient}"
+        if cluster.has("setup"):
+            options += f" --custodian 'Custodian {index}'"
     return options
+
+
+def new_recipient(cluster: Cluster, identity: str) -> str:
+    """Writes a new age identity to the file `identity`; returns its public key."""
+    cluster.tool(f"age-keygen -o {identity}")
+    return cluster.tool(f"age-keygen -y {identity}").decode().strip()
 
 
 def open_shares(cluster: Cluster, folder: str) -> str:
@@ -66,12 +75,17 @@ def open_shares(cluster: Cluster, folder: str) -> str:
 def initialize(cluster: Cluster, with_age: bool) -> None:
     """Deals the first shares into shares/ and unseals the cluster."""
     line = (
-        "--client-cert pki/operator.pem --client-key pki/operator.key operator init"
+        f"{OPERATOR_CERTIFICATE} operator init"
         f" {deal(cluster, 'shares', with_age)} --shares-dir shares"
         " --token-out admin.token --admin-ttl 365d"
     )
     wait("the cluster to form", lambda: cluster.run(line)[0] == 0)
     cluster.unseal(open_shares(cluster, "shares"))
+    prepare_files(cluster)
+
+
+def prepare_files(cluster: Cluster) -> None:
+    """Writes the plaintexts, and makes the folders for tokens and ciphertexts."""
     for folder in ("tokens", "cipher"):
         (cluster.root / folder).mkdir()
     cluster.write("plain/short", "attack at dawn\n")

@@ -14,6 +14,13 @@ from .cluster import PATIENCE_S, Cluster, FixtureError
 from .probe import Request
 
 
+def native(cluster: Cluster, method: str, body: Any, instance: str = "default") -> Request:
+    """The first administrator's request to the JSON API, for a method such as `Keys/GetKey`."""
+    token = (cluster.root / "admin.token").read_text().strip()
+    headers = {"content-type": "application/json", "authorization": f"Bearer {token}", "x-conclave-instance": instance}
+    return Request(f"POST /conclave.v1.{method}", body, tuple(headers.items()))
+
+
 def send(cluster: Cluster, request: Request) -> tuple[int, Any]:
     """Returns the status of the response and its JSON, if any."""
     host = f"{cluster.ip(1)}:7400"

@@ -3,17 +3,15 @@
 from . import https
 from .cluster import Cluster
 from .contents import Contents
-from .front_ends import JSON, PLAINTEXT
+from .front_ends import PLAINTEXT
 from .probe import Request
 
 
 def fill(cluster: Cluster, contents: Contents) -> None:
     """Adds an active, a revoked and a destroyed object."""
-    token = (cluster.root / "admin.token").read_text().strip()
-    headers = (JSON, ("authorization", f"Bearer {token}"), ("x-conclave-instance", "storage"))
 
     def request(method: str, **body: object) -> Request:
-        return Request(f"POST /conclave.v1.{method}", body, headers)
+        return https.native(cluster, method, body, "storage")
 
     cluster.admin("instance create storage")
     cluster.admin("--instance storage kmip enroll array --dir ../array")

@@ -10,6 +10,8 @@ class Probe:
 
     line: str
     plain: str = ""
+    fields: tuple[str, ...] | None = None
+    """If set, the command must succeed, and only these fields of its output are recorded."""
 
 
 @dataclass(frozen=True)

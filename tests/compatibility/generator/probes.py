@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from .approval_requests import FREQUENT_REQUESTER
 from .cluster import ADMIN, NODES, Cluster, FixtureError
 from .contents import CREATE_ORDERS, Contents
 from .probe import Probe
@@ -17,13 +18,16 @@ TRANSIENT = ("log_index", "backup", "newest", "waiting")
 # uses every five seconds, and those reports are log entries.
 TIMING = ("last_used_at", "log_index", "executed_index")
 # Fields that depend on timing in every probe: a restarted node may lag, and reports its uses late.
-AFTER_RESTART = ("usage_gaps", "passes", "if_lost", "problem")
+# Each unseal also proves the shares that it uses.
+AFTER_RESTART = ("usage_gaps", "passes", "if_lost", "problem", "last_proven_at")
+# Advice for people, which later releases may reword.
+ADVICE = ("irreversible", "notes", "undo")
 # Commands that list credentials. The probes themselves change when those were last used.
 CREDENTIAL_COMMANDS = {"token", "principal", "access-key"}
 # The parts of `status` that are stored.
 STATUS = {
     "cluster": ("id", "name", "keyspace_id", "initialized", "sites"),
-    "seal": ("epoch", "shares", "threshold", "wrapping_generation"),
+    "seal": ("epoch", "shares", "threshold", "wrapping_generation", "custodians", "plan_hash"),
 }
 CARLA = "--client-cert pki/carla.pem --client-key pki/carla.key"
 
@@ -35,7 +39,7 @@ def record(cluster: Cluster, probe: Probe) -> Result:
     out = cluster.root / "out"
     out.unlink(missing_ok=True)
     code, output = cluster.run(probe.line)
-    if code not in (0, 1):
+    if code not in (0, 1) or (code == 1 and probe.fields is not None):
         raise FixtureError(f"conclave {probe.line}: exit {code}: {output}")
     result: Result = {"args": shlex.split(probe.line), "exit": code}
     if code == 1:
@@ -48,8 +52,18 @@ def record(cluster: Cluster, probe: Probe) -> Result:
         output = {
             part: {name: output[part][name] for name in names if name in output[part]} for part, names in STATUS.items()
         }
-    is_online = bool(cluster.processes)
-    return result | {"json": _stored(steady(result["args"], output)) if is_online else output}
+    if probe.fields is not None:
+        output = {name: output[name] for name in probe.fields}
+    if probe.line.endswith(" approval list"):
+        output["requests"] = [_abridged(request) for request in output["requests"]]
+    if cluster.processes:
+        output = without_timing(_stored(steady(result["args"], output)), ADVICE)
+    return result | {"json": output}
+
+
+def _abridged(request: Result) -> Result:
+    """Keeps only the state of the many requests that merely fill a principal's quota."""
+    return {"state": request["state"]} if request["requested_by"] == FREQUENT_REQUESTER else request
 
 
 def steady(arguments: list[str], output: Any) -> Any:
