@@ -20,6 +20,7 @@ from guards.api.scenario import (
     kmip,
     monitoring,
     operations,
+    setup_plan,
     transit,
 )
 from guards.api.session import Session
@@ -41,6 +42,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
     """Runs the whole scenario in the directory `work`."""
     session = Session(programs["conclave"], commands, work)
     try:
+        setup_plan.ceremony(session)
         operations.first_start(session)
         with development_cluster(session) as nodes:
             keys.instances(session)
@@ -51,6 +53,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             keys.imports(session)
             access.principals(session)
             access.credentials(session)
+            access.login_settings(session, nodes[0])
             http_json.calls(session, nodes[0])
             key_protect.calls(session, nodes[0])
             transit.calls(session, nodes[0])
@@ -60,6 +63,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             operations.backups(session)
             operations.audit(session)
             access.approvals(session)
+            access.bulk_request(session)
             operations.interruption(session)
             monitoring.observe(session, nodes)
             operations.sealing(session, nodes)

@@ -3,10 +3,12 @@
 import base64
 import json
 
+from guards.api.cluster import Node
 from guards.api.process import output
 from guards.api.scenario.keys import FUTURE
 from guards.api.session import Session
 from guards.api.shapes import pick
+from guards.api.web import Web
 
 # `role check` and `policy set` take these names, which `--help` does not list.
 ACTIONS = """
@@ -36,6 +38,8 @@ def principals(s: Session) -> None:
     if s.offers("principal prepare"):
         s.ok("principal prepare nora --token-out nora.token --out nora.json")
         s.ok("principal create nora --credentials nora.json --role Viewer@instance:default")
+        s.ok("principal create batch --role Reader@key:demo --token-out batch.token")
+        s.ok("principal update batch --add-group jobs")
     if s.offers("principal home"):
         s.ok("principal home app --ring billing")
         s.ok("principal home app")
@@ -71,6 +75,7 @@ def principals(s: Session) -> None:
             s.ok("kmip name move --from {key} --to {other} spare", key=created["key"]["id"], other=other)
             s.ok("kmip name remove {key} spare", key=other)
             s.ok("kmip name duplicates")
+            s.ok("kmip list --duplicates")
     if s.offers("kmip deleted"):
         retired = s.ok("kmip create retired-key --ring kmip-mysql")["key"]["id"]
         s.ok("key delete {key} --yes", key=retired)
@@ -126,6 +131,17 @@ def credentials(s: Session) -> None:
     s.ok("issuer remove sso")
 
 
+def login_settings(s: Session, node: Node) -> None:
+    """Reads the document from which `conclave login` learns the cluster's issuers."""
+    if not s.offers("issuer add --login-client-id"):
+        return
+
+    client = "--login-client-id laptop --login-scope groups"
+    s.ok(f"issuer add people --url https://localhost/people --jwks-file jwks.json {client}")
+    Web(s, node.api, is_api=True).call("GET /.well-known/conclave-login", headers={"authorization": ""})
+    s.ok("issuer remove people")
+
+
 def generate_key(s: Session, name: str) -> bytes:
     """Writes an Ed25519 key pair to `NAME.key` and `NAME.pub`, and returns the raw public key."""
     output(["openssl", "genpkey", "-algorithm", "ed25519", "-out", f"{name}.key"], s.work)
@@ -149,6 +165,7 @@ def approvals(s: Session) -> None:
     if s.offers("policy accept"):
         s.ok("token create mary --token-out mary-2.token")
         s.ok("policy unaccepted instance:guarded")
+        s.ok("policy list --unaccepted instance:guarded")
         s.ok("approval approve {id} --token-file max.token", id=request("policy accept instance:guarded mary"))
     s.ok("approval approve {id} --token-file max.token", id=request("policy remove instance:guarded"))
     s.ok("approval approve {id} --token-file max.token", id=request("instance close guarded --yes"))
@@ -181,3 +198,17 @@ def approvals(s: Session) -> None:
         s.ok("instance create retrofitted")
         s.ok("policy set instance:retrofitted --preset dual-delete --existing-keys --yes")
     s.ok("approval list")
+
+
+def bulk_request(s: Session) -> None:
+    """Opens and withdraws one request for two keys."""
+    if not s.offers("key disable --limit"):
+        return
+
+    for name in ("batch-1", "batch-2"):
+        s.ok(f"key create {name} --label batch=yes")
+        s.ok(f"policy set key:{name} --operations DisableKey --approvers 2 --yes")
+
+    request = pick(s.fails("exit 4", "key disable --label batch=yes --limit 2 --yes"), "waiting.0.approval")
+    s.ok("approval show {id}", id=request)
+    s.ok("approval withdraw {id}", id=request)

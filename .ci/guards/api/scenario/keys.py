@@ -188,6 +188,11 @@ def derived_keys(s: Session) -> None:
     s.ok("decrypt derived --context tenant")
     s.fails("CIPHERTEXT_INVALID", "decrypt derived --context other")
 
+    if s.offers("key update --message-format"):
+        s.ok("key create rows")
+        s.ok("key update rows --max-cache-age 1h --message-format 2")
+        s.ok("key rotate rows --yes")
+
 
 def imports(s: Session) -> None:
     """Imports and exports keys."""

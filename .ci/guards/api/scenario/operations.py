@@ -96,6 +96,9 @@ def audit(s: Session) -> None:
     s.ok("audit list --since 1h --outcome refused")
     s.ok("audit tail --key orders --lines 1000")
     s.ok("audit report --out report.html --since 1h")
+    # The report spans several lines, and a step notes only documents of one line.
+    s.ok("audit report --out report.json --since 1h")
+    s.describe_file("audit report", "report.json")
     s.ok("audit export --out records --from 1h")
     s.ok("audit verify records")
     s.ok("audit verify records --report report.html")
@@ -162,6 +165,7 @@ def renewals(s: Session) -> None:
     s.ok("operator rotate-wrapping-key start")
     s.ok(f"operator rotate-wrapping-key share {share(1)}")
     s.ok("operator rotate-wrapping-key status")
+    s.ok("operator status rotate-wrapping-key")
     s.ok(f"operator rotate-wrapping-key share {share(2)} {share(3)}")
     s.ok("operator rotate-wrapping-key status --wait")
     s.ok("erasure wrapping-key 1 --token-file purger.token")
@@ -189,6 +193,11 @@ def recovery(s: Session) -> None:
         s.ok(f"operator recover status {share(3, 'new-shares')}")
     s.ok("status")
     s.ok("operator recover stop --token-file max.token")
+
+    if s.offers("operator recover start --appoint"):
+        s.ok("principal prepare heir --token-out heir.token --out heir.json")
+        s.ok(f"operator recover start --appoint heir.json --for-instance retrofitted {share(1, 'new-shares')}")
+        s.ok("operator recover stop --token-file max.token")
 
 
 def membership(s: Session, nodes: list[Node]) -> Node:
