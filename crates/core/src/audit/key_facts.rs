@@ -34,6 +34,7 @@ pub(crate) const LOG_INDEX: &str = "log_index";
 pub(crate) const KEPT_FILES: &str = "kept_files";
 
 const PURGED: &str = "Purged";
+const DEPARTED_NODES: &str = "departed_nodes";
 const HISTORY: &str = "history";
 const DROP: &str = "drop";
 const RECOVERY: &str = "recovery";
@@ -63,12 +64,21 @@ pub fn is_export(about: &AuditFacts) -> bool {
 
 /// The nodes that were members at a purge, and so owe a receipt. Empty if the record does not say.
 pub fn nodes(about: &AuditFacts) -> Vec<u32> {
-    let listed = about.0.get(NODES).into_iter().flat_map(|list| list.split(','));
+    node_list(about, NODES)
+}
+
+/// The nodes that were removed or replaced while the purged key existed. No receipt covers their former disks.
+pub fn departed_nodes(about: &AuditFacts) -> Vec<u32> {
+    node_list(about, DEPARTED_NODES)
+}
+
+fn node_list(about: &AuditFacts, name: &str) -> Vec<u32> {
+    let listed = about.0.get(name).into_iter().flat_map(|list| list.split(','));
     listed.filter_map(|node| node.parse().ok()).collect()
 }
 
 /// Returns the facts about the purge of `key` in a cluster with these members.
-pub(crate) fn of_purge(key: &KeyRecord, members: &[Member]) -> AuditFacts {
+pub(crate) fn of_purge(key: &KeyRecord, members: &[Member], departed: BTreeSet<u32>) -> AuditFacts {
     let nodes: BTreeSet<_> = members.iter().map(|member| member.node_id).collect();
     let drops_history = key.policy.drops_history == Some(true);
 
@@ -76,6 +86,7 @@ pub(crate) fn of_purge(key: &KeyRecord, members: &[Member]) -> AuditFacts {
         .and(KEY_STATE, PURGED)
         .and_some(HISTORY, drops_history.then_some(DROP))
         .and_some(NODES, (!nodes.is_empty()).then(|| join_list(nodes)))
+        .and_some(DEPARTED_NODES, (!departed.is_empty()).then(|| join_list(departed)))
 }
 
 /// Returns the facts about a key that a timer or a step of its deletion has changed.

@@ -31,7 +31,7 @@ pub fn text(
     let nodes: Vec<String> = nodes.iter().map(u32::to_string).collect();
     let (kind, nodes) = (subject.kind(), nodes.join(" "));
     // Without these lines, the receipt of a node's other member could be added to a bundle to complete it.
-    let departed = status.removed.iter().chain(&status.replaced);
+    let departed = status.departed();
     let departed: String = departed.map(|node| format!("left_without_receipt {node}\n")).collect();
     format!(
         "{STATEMENT_FORMAT}\nkeyspace {keyspace}\nnode {issuer}\nkind {kind}\n{name}log_index {index}\n\

@@ -6,6 +6,7 @@ use super::model::{
 use super::receipt::SignedErasureReceipt;
 use crate::access::Resource;
 use crate::ids::KeyId;
+use crate::keys::model::KeyRecord;
 use crate::limits;
 use crate::membership::{Member, MembersRecord};
 use crate::state::State;
@@ -41,7 +42,26 @@ pub struct ErasureStatus {
     pub replaced: Vec<u32>,
 }
 
+impl ErasureStatus {
+    /// The open nodes whose former disks will get no receipt.
+    pub(crate) fn departed(&self) -> impl Iterator<Item = u32> {
+        self.removed.iter().chain(&self.replaced).copied()
+    }
+}
+
 impl Erasure {
+    /// Returns the erasure that the log entry at `index` causes by purging `key`.
+    pub(crate) fn of_purge(key: &KeyRecord, index: u64, at_ms: u64) -> Self {
+        Self {
+            subject: ErasureSubject::PurgedKey(key.id),
+            index,
+            at_ms,
+            resource: Resource::of_key(key),
+            versions_below: None,
+            created_at_ms: key.created_at_ms,
+        }
+    }
+
     /// Returns the latest erasure of a key: its purge, or else the end of its restore window.
     pub fn of_key(state: &State<'_>, id: KeyId) -> Option<Self> {
         if let Some(tombstone) = state.tombstone(id.0).filter(|it| it.instance.0 != id.0) {

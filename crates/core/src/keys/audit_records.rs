@@ -6,6 +6,7 @@ use super::timers::FiredTimer;
 use crate::approvals::evidence;
 use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft, key_facts};
+use crate::erasure::status::Erasure;
 use crate::ids::{PrincipalId, RequestId};
 use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
@@ -71,6 +72,12 @@ fn change_facts(step: &ApplyContext, before: &KeyRecord, after: Option<&KeyRecor
     match after {
         _ if !step.has_complete_records() => AuditFacts::default(),
         Some(after) => key_facts::of_change(before, after),
-        None => key_facts::of_purge(before, &step.read().actual_members().unwrap_or_default()),
+        None => {
+            let state = step.read();
+            let members = state.actual_members().unwrap_or_default();
+            let status =
+                Erasure::of_purge(before, step.index, step.now_ms).status(&state, &members);
+            key_facts::of_purge(before, &members, status.departed().collect())
+        }
     }
 }

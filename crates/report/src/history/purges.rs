@@ -8,7 +8,7 @@ use super::sink::Sink;
 use conclave_core::audit::key_facts;
 use conclave_core::keys::lifecycle::KeyTimer;
 use conclave_core::machine::command_name::CommandName;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The most purges that wait for receipts. Beyond that, the oldest is listed with those that it has.
 const MAX_WAITING: usize = 1 << 18;
@@ -34,6 +34,8 @@ struct Waiting {
     index: u64,
     /// Whether the record says which nodes owe a receipt. Those of earlier releases and of restores do not.
     knows_nodes: bool,
+    /// The missing nodes for which no receipt counts, because a former disk may hold the key.
+    departed: Vec<u32>,
 }
 
 impl Purges {
@@ -48,6 +50,11 @@ impl Purges {
         if self.waiting.len() == MAX_WAITING {
             self.list_oldest(1, sink);
         }
+
+        let members = key_facts::nodes(change.facts);
+        let departed: Vec<_> =
+            key_facts::departed_nodes(change.facts).iter().take(MAX_NODES).copied().collect();
+        let owing: BTreeSet<_> = members.iter().take(MAX_NODES).chain(&departed).copied().collect();
         let row = Purge {
             record: change.record.seq,
             at: change.at,
@@ -55,10 +62,10 @@ impl Purges {
             key: key.0,
             drops_history: key_facts::drops_history(change.facts),
             receipts: Vec::new(),
-            missing_nodes: key_facts::nodes(change.facts).iter().take(MAX_NODES).copied().collect(),
+            missing_nodes: owing.into_iter().collect(),
         };
-        let knows_nodes = !row.missing_nodes.is_empty();
-        self.waiting.push_back(Waiting { row, index: change.record.index, knows_nodes });
+        let knows_nodes = !members.is_empty();
+        self.waiting.push_back(Waiting { row, index: change.record.index, knows_nodes, departed });
     }
 
     /// A new member's receipts say nothing about the disk that its node had at earlier purges.
@@ -82,8 +89,7 @@ impl Purges {
             purge.add(Receipt { node, record: change.record.seq, at: change.at });
         }
 
-        let complete =
-            self.waiting.iter().take_while(|purge| purge.knows_nodes && purge.is_confirmed());
+        let complete = self.waiting.iter().take_while(|purge| purge.has_all_possible_receipts());
         self.list_oldest(complete.count(), sink);
     }
 
@@ -137,10 +143,14 @@ impl Waiting {
             receipts.len() < MAX_NODES && receipts.iter().all(|known| known.node != receipt.node)
         };
 
-        if is_owed {
+        if is_owed && !self.departed.contains(&receipt.node) {
             missing_nodes.retain(|node| *node != receipt.node);
             receipts.push(receipt);
         }
+    }
+
+    fn has_all_possible_receipts(&self) -> bool {
+        self.knows_nodes && self.row.missing_nodes.iter().all(|node| self.departed.contains(node))
     }
 
     fn is_confirmed(&self) -> bool {

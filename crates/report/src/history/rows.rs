@@ -223,7 +223,7 @@ pub struct Purge {
     pub drops_history: bool,
     /// The first receipt of each node that covers the purge.
     pub receipts: Vec<Receipt>,
-    /// The nodes that had given no receipt by the end of the period.
+    /// The nodes that had given no receipt by the end of the period, for their present disk or a former one.
     pub missing_nodes: Vec<u32>,
 }
 

@@ -24,6 +24,7 @@ const TECHNICAL_DETAILS: &[&str] = &[
     "due_at_ms",
     "fields",
     "nodes",
+    "departed_nodes",
     "recipients",
     "log_index",
     "bytes",

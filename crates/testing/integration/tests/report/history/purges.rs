@@ -81,6 +81,43 @@ fn the_receipt_of_a_replacement_does_not_cover_the_old_disk() {
 }
 
 #[test]
+fn a_node_that_left_before_a_purge_stays_missing_if_the_key_existed_then() {
+    let replacement = AddMember { member: member(3, 3), replaces: Some(vec![33]) };
+    let removal = ChangeMember::new(member(3, 33), MemberChange::Removed);
+
+    for (change, settled, was_to, nodes) in [
+        (Command::AddMember(replacement), 3, None, 3),
+        (Command::ChangeMember(removal), 33, Some(MemberChange::Removed), 2),
+    ] {
+        let mut script = three_nodes(33);
+        script.add("olga", &[Role::Operator]);
+        script.admin().send(Command::CreateKey(create_in("shop", "older"))).unwrap();
+
+        script.by("olga").send(change).unwrap();
+        let members = (1..=nodes).map(|node| member(node, node.into())).collect();
+        actual::record(&mut script.machine.records, &mut script.machine.digest, members);
+        script
+            .cluster()
+            .send(Command::SettleMember(SettleMember { member: settled, was_to }))
+            .unwrap();
+        script.wait_ms(HOUR);
+
+        script.admin().delete("older").unwrap();
+        script.admin().delete_now("older").unwrap();
+        let index = purge(&mut script, "newer");
+        for node in 1..=nodes {
+            script.cluster().send(attest(node, index)).unwrap();
+        }
+
+        let history = History::of(&script);
+        assert_eq!(attesting_nodes(&history.purges[0]), [1, 2]);
+        assert_eq!(history.purges[0].missing_nodes, [3]);
+        assert!(history.purges[1].missing_nodes.is_empty());
+        assert_eq!(history.flagged(ExceptionKind::MissingReceipts)[0].count, Some(1));
+    }
+}
+
+#[test]
 fn the_receipts_of_a_restored_cluster_do_not_cover_its_predecessor() {
     let mut script = three_nodes(3);
     let index = purge(&mut script, "orders");
