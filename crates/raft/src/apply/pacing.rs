@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 /// Pause allowed per entry of the previous batch. Entries that arrive further apart than this never wait.
-const PAUSE_PER_ENTRY: Duration = Duration::from_millis(10);
+const PAUSE_PER_ENTRY: Duration = Duration::from_millis(3);
 /// Maximum pause between two batches.
 const MAX_APPLY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -72,7 +72,7 @@ mod tests {
         assert_eq!(waits_ms(1).await, 0, "the first batch");
         tokio::time::sleep(PAUSE_PER_ENTRY).await;
         assert_eq!(waits_ms(2).await, 0, "entries come slowly");
-        assert_eq!(waits_ms(3).await, 10);
+        assert_eq!(waits_ms(4).await, 6);
         assert_eq!(waits_ms(100).await, 20);
         wanted.raise(201);
         wanted.raise(150);

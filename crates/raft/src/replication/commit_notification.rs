@@ -114,7 +114,7 @@ mod tests {
         assert_eq!(sent(&[(1, Entries)]).await, [(1, 1)], "entries never wait");
         assert_eq!(sent(&[(1, Commit(2)), (2, Entries)]).await, [(2, 2)], "one request");
         assert_eq!(sent(&[(1, Commit(50)), (6, Commit(60))]).await, [(20, 60)], "no entries come");
-        assert_eq!(sent(&[(10, Commit(2))]).await, [(10, 2)], "commits come slowly");
+        assert_eq!(sent(&[(3, Commit(2))]).await, [(3, 2)], "commits come slowly");
         assert_eq!(
             sent(&[(1, Commit(50)), (2, FollowerRequest)]).await,
             [(2, 50)],
