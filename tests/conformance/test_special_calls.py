@@ -36,9 +36,10 @@ def test_one_node_gets_the_whole_timeout_to_generate_an_rsa_key(scripted, sdk):
 
     for algorithm in "ecdsa-p256", "rsa-4096":
         client.call("Keys/CreateKey", algorithm=algorithm)
+    client.call("Keys/RotateKey", key="signing")
 
-    fast, slow = map(seconds_allowed, node.seen)
-    assert fast <= 25 < slow
+    fast, creation, rotation = map(seconds_allowed, node.seen)
+    assert fast <= 25 < min(creation, rotation)
 
 
 def test_a_node_that_hangs_does_not_get_the_whole_timeout_for_an_rsa_key(scripted, sdk):

@@ -22,7 +22,8 @@ from ._version import __version__
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
 # These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
-SLOW_CALLS = ("Access/SuggestRoles", "Keys/CreateImportParams")
+# RotateKey is among them because its request does not show whether the key is an RSA key.
+SLOW_CALLS = ("Access/SuggestRoles", "Keys/CreateImportParams", "Keys/RotateKey")
 # These calls are as slow if they ask for an RSA key.
 GENERATING_CALLS = ("Keys/CreateKey", "Crypto/GenerateDataKeyPair")
 # These calls return a secret only to their first attempt, so they are slow to leave a node.

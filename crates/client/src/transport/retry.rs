@@ -45,7 +45,9 @@ const SECRET_ONLY_ONCE: [&str; 7] = [
     rpc::InviteWitness::PATH,
 ];
 /// The calls that keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
-const SLOW_CALLS: [&str; 2] = [rpc::SuggestRoles::PATH, rpc::CreateImportParams::PATH];
+/// RotateKey is among them because its request does not show whether the key is an RSA key.
+const SLOW_CALLS: [&str; 3] =
+    [rpc::SuggestRoles::PATH, rpc::CreateImportParams::PATH, rpc::RotateKey::PATH];
 /// The time that each byte of a request may take to travel: that of a link with 50 kB/s.
 const TIME_PER_BYTE: Duration = Duration::from_micros(20);
 

@@ -26,7 +26,8 @@ const (
 )
 
 // These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
-var slowCalls = []string{"Access/SuggestRoles", "Keys/CreateImportParams"}
+// RotateKey is among them because its request does not show whether the key is an RSA key.
+var slowCalls = []string{"Access/SuggestRoles", "Keys/CreateImportParams", "Keys/RotateKey"}
 
 // These calls are as slow if they ask for an RSA key.
 var generatingCalls = []string{"Keys/CreateKey", "Crypto/GenerateDataKeyPair"}
