@@ -21,7 +21,8 @@ use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload,
     KeyToggleWorkload, batches,
 };
-use conclave_client::Error;
+use conclave_client::{Error, Reason};
+use conclave_platform::process::interrupted;
 use conclave_version::Build;
 use futures::future::{join_all, try_join_all};
 use std::cell::Cell;
@@ -61,6 +62,22 @@ pub(crate) async fn run(
 /// Runs `rounds` rounds, and returns the samples of each target. Measurements that are impossible here (no etcd, no
 /// follower, no development node) are skipped.
 pub(crate) async fn sample(
+    targets: &[&TargetCluster],
+    measured: &[MeasurementSpec],
+    rounds: usize,
+    options: &BenchOptions,
+    progress: &dyn Fn(&str),
+) -> Result<Vec<Vec<RoundSamples>>, Error> {
+    // Dropping the future stops the baselines' servers, which would outlive a process that a signal kills.
+    tokio::select! {
+        samples = run_rounds(targets, measured, rounds, options, progress) => samples,
+        () = interrupted() => {
+            Err(Error::new(Reason::Interrupted, "the benchmark was interrupted", "run it again"))
+        }
+    }
+}
+
+async fn run_rounds(
     targets: &[&TargetCluster],
     measured: &[MeasurementSpec],
     rounds: usize,

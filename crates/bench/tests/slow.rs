@@ -1,11 +1,13 @@
 //! Runs `conclave-bench` against a development cluster, and checks that every requested row is reported.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use conclave_harness::cluster::dev::DevClusterProcess;
 use conclave_harness::{BinaryUnderTest, Failure, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_conclave-bench");
@@ -20,6 +22,21 @@ fn refused(here: &Path, arguments: &[&str], reason: &str) -> Result<()> {
     let out = bench(here, arguments)?;
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
     ensure(out.status.code() == Some(2) && said.contains(reason), || said)
+}
+
+/// Sends SIGTERM in the first round, and asserts that the program reports the interruption.
+fn stops_on_sigterm(here: &Path, arguments: &[&str]) -> Result<()> {
+    let mut command = Command::new(PROGRAM);
+    let mut child = command.current_dir(here).args(arguments).stderr(Stdio::piped()).spawn()?;
+    let stderr = child.stderr.take().expect("it is piped");
+    let mut lines = BufReader::new(stderr).lines().map_while(std::io::Result::ok);
+
+    lines.find(|line| line.contains("round 1 of"));
+    kill_process(Pid::from_child(&child), Signal::TERM).map_err(std::io::Error::from)?;
+    let rest: String = lines.collect();
+    let status = child.wait()?;
+
+    ensure(status.code() == Some(1) && rest.contains("INTERRUPTED"), || format!("{status}: {rest}"))
 }
 
 #[test]
@@ -103,6 +120,7 @@ fn two_programs_are_compared_on_clusters_that_leave_nothing_behind() -> Result<(
 
     refused(here, &["--compare", "./missing", &program, "--only", "echo"], "with ./missing")?;
     refused(here, &["--compare", &program, &program], "--only")?;
+    stops_on_sigterm(here, &["--compare", &program, &program, "--only", "idle_memory"])?;
     let left = fs::read_dir(here)?.count();
     ensure(left == 1, || format!("{left} files are left, instead of the report alone"))
 }

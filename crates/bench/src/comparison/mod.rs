@@ -4,7 +4,7 @@ mod dev_cluster;
 
 use std::path::PathBuf;
 
-use conclave_client::{Error, Reason};
+use conclave_client::Error;
 use conclave_version::Build;
 use dev_cluster::DevCluster;
 use serde::Serialize;
@@ -62,12 +62,7 @@ pub(crate) async fn run(
     let targets = [&old_cluster.target, &new_cluster.target];
     let has_debug_build = targets.iter().any(|target| target.is_debug_build == Some(true));
 
-    let samples = tokio::select! {
-        samples = rounds::sample(&targets, &measured, ROUNDS, options, progress) => samples,
-        _ = tokio::signal::ctrl_c() => {
-            Err(Error::new(Reason::Interrupted, "the comparison was interrupted", "run it again"))
-        }
-    };
+    let samples = rounds::sample(&targets, &measured, ROUNDS, options, progress).await;
     tokio::join!(old_cluster.stop(), new_cluster.stop());
     let samples = samples?;
 
