@@ -15,6 +15,7 @@ import optimization_profile  # noqa: E402
 from release import MODULE, ROOT, release_directory, run  # noqa: E402
 
 PROFILE = "packaged"
+MODULE_PROFILE = "module"
 
 
 def main() -> int:
@@ -29,8 +30,13 @@ def compile_program() -> Path:
     folder = release_directory().with_name(PROFILE)
     built = compile_with(optimization_profile.compiler_flags(folder) + linker_flags())
 
-    shutil.copy2(built.with_name(MODULE), folder)
+    shutil.copy2(compile_module(), folder)
     return Path(shutil.copy2(built, folder))
+
+
+def compile_module() -> Path:
+    """The module has a profile of its own, because it must catch its panics."""
+    return cargo_build(MODULE_PROFILE, ["--package", "conclave-pkcs11", "--lib"], linker_flags()) / MODULE
 
 
 def linker_flags() -> list[str]:
@@ -41,15 +47,20 @@ def linker_flags() -> list[str]:
 
 
 def compile_with(flags: list[str]) -> Path:
-    """Builds with these further compiler flags, and returns the path at which Cargo leaves the program."""
+    """Builds the program with these further compiler flags, and returns the path at which Cargo leaves it."""
+    return cargo_build(PROFILE, ["--package", "conclave-server", "--bin", "conclave"], flags) / "conclave"
+
+
+def cargo_build(profile: str, selection: list[str], flags: list[str]) -> Path:
+    """Builds the selected target, and returns its folder."""
     target_directory = release_directory().parent
     # With an explicit target, the flags do not apply to build scripts and macros.
     triple = run("rustc", "--print", "host-tuple").strip()
-    command = ["cargo", "build", "--profile", PROFILE, "--target", triple, "--locked", "--no-default-features"]
-    command += ["--package", "conclave-server", "--bin", "conclave", "--package", "conclave-pkcs11", "--lib"]
+    command = ["cargo", "build", "--profile", profile, "--target", triple, "--locked", "--no-default-features"]
+    command += selection
 
     subprocess.run(command, cwd=ROOT, env=os.environ | compiler_settings(target_directory, flags), check=True)
-    return target_directory / triple / PROFILE / "conclave"
+    return target_directory / triple / profile
 
 
 def compiler_settings(target_directory: Path, flags: list[str]) -> dict[str, str]:

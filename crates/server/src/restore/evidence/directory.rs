@@ -1,6 +1,7 @@
 //! Reads a data directory without changing it. Crash recovery and the replay of the log happen in memory.
 
 use super::Gathered;
+use super::fatal_errors::catch_fatal_error;
 use crate::restore::{check_existing, stop_node, unusable};
 use conclave_client::Error;
 use conclave_core::membership::{Member, MembersRecord};
@@ -18,12 +19,10 @@ use conclave_raft::restore::log_summary::LogSummary;
 use conclave_recovery::{Kind, Log, Position, Seen, Source, SourceId, Voter};
 use conclave_storage::erasure::REPAIR_MARKER_FILE;
 use conclave_storage::{Disk, FatalHook, ReadOnlyDisk, ThreadSpawner, read_small_file};
-use futures::FutureExt;
 use std::io;
 use std::ops::Bound;
-use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// A running node can change a file while it is read, which looks like damage.
@@ -88,17 +87,9 @@ impl Directory {
         }
     }
 
-    /// Storage reports a damaged record to its fatal hook, and then unwinds.
     async fn read_catching_damage(path: &Path) -> io::Result<Self> {
-        let damage = Arc::new(OnceLock::new());
-        let reported = damage.clone();
-        let fatal = FatalHook::new(move |reason, _| drop(reported.set(reason.to_owned())));
-
-        let result = AssertUnwindSafe(Self::read_once(path, fatal)).catch_unwind().await;
-        match damage.get() {
-            Some(reason) => Err(io::Error::other(reason.clone())),
-            None => result.unwrap_or_else(|panic| resume_unwind(panic)),
-        }
+        let path = path.to_owned();
+        catch_fatal_error(|fatal| async move { Self::read_once(&path, fatal).await }).await
     }
 
     async fn read_once(path: &Path, fatal: FatalHook) -> io::Result<Self> {

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod directory;
+mod fatal_errors;
 mod ledger;
 
 pub(crate) use directory::{Directory, log_of};
