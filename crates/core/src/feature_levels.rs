@@ -165,16 +165,13 @@ pub const MATERIAL_EXPIRY: u32 = 14;
 /// From this level on, a rotation period can have up to 2,560 days.
 pub const LONG_ROTATION: u32 = 14;
 
-/// From this level on, a key can allow clients to cache branch keys.
-pub const CLIENT_CACHES: u32 = 14;
-
 /// From this level on there are sites, witnesses, demotions and off-site backups, with their alarms.
 pub const SITES: u32 = 14;
 
 /// From this level on, a key can be an object, and a principal can have pinned certificates.
 pub const OBJECTS: u32 = 14;
 
-/// From this level on, a restore cooldown applies only if it is shorter than the restore window.
+/// From this level on, a restore cooldown applies only if it is at most half of the restore window.
 pub const BOUNDED_RESTORE_COOLDOWN: u32 = 15;
 
 /// From this level on, a command key signs its successor.

@@ -210,11 +210,11 @@ impl DeletionPolicy {
         self.preset().map_or("custom", DeletionPreset::name)
     }
 
-    /// Returns how long a restore must wait. A cooldown that covers the whole restore window is ignored, because the key
-    /// could never be restored. Refusing such a policy would not help the keys that already have it.
+    /// Returns how long a restore must wait. A cooldown of more than half the restore window is ignored, because it leaves
+    /// little or no time to restore the key. Refusing such a policy would not help the keys that already have it.
     pub(crate) fn effective_restore_cooldown_ms(&self, feature_level: u32) -> u64 {
         let is_ignored = feature_level >= feature_levels::BOUNDED_RESTORE_COOLDOWN
-            && self.restore_cooldown_ms >= self.restore_window_ms;
+            && self.restore_cooldown_ms > self.restore_window_ms / 2;
         if is_ignored { 0 } else { self.restore_cooldown_ms }
     }
 

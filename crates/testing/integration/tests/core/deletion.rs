@@ -74,8 +74,8 @@ fn the_purge_floor_holds() {
 }
 
 #[test]
-fn a_cooldown_that_covers_the_restore_window_no_longer_blocks_a_restore_after_the_upgrade() {
-    for (cooldown_ms, is_ignored) in [(HOUR - 1, false), (HOUR, true), (2 * HOUR, true)] {
+fn a_cooldown_of_most_of_the_restore_window_no_longer_blocks_a_restore_after_the_upgrade() {
+    for (cooldown_ms, is_ignored) in [(HOUR / 2, false), (HOUR / 2 + 1, true), (2 * HOUR, true)] {
         let policy = DeletionPolicyChange {
             restore_window_ms: Some(HOUR),
             restore_cooldown_ms: Some(cooldown_ms),

@@ -606,7 +606,7 @@ impl Key {
             return Err(WINDOW_OVER);
         }
         let must_wait =
-            level < 15 || self.policy.restore_cooldown_ms < self.policy.restore_window_ms;
+            level < 15 || 2 * self.policy.restore_cooldown_ms <= self.policy.restore_window_ms;
         if must_wait && cooling(now, self.destroyed_at(), self.policy.restore_cooldown_ms) {
             return Err(TOO_EARLY);
         }
