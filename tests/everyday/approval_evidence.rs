@@ -45,6 +45,13 @@ pub fn outlasts_its_request(
     let deletion = request("key delete deeds --yes --reason CHG-7777")?;
     sign(&deletion)?;
 
+    admin.ok(&words("policy set instance:default --preset dual-delete --signed --yes"))?;
+    let removal = waits(&admin.run(&words("policy remove instance:default --yes -o json"))?)?;
+    let removal = removal["id"].as_str().unwrap_or_default().to_owned();
+    sign(&removal)?;
+    let without_policy = admin.json(&["approval", "show", &removal])?;
+    ensure(without_policy["signed"] == true, || without_policy.to_string())?;
+
     restart_with_fast_clock(cluster)?;
     wait_until(Duration::from_secs(120), "the deletion of the request", || {
         let shown = admin.refused(&["approval", "show", &deletion], 1, "NOT_FOUND");

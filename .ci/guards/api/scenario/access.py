@@ -40,6 +40,7 @@ def principals(s: Session) -> None:
         s.ok("principal create nora --credentials nora.json --role Viewer@instance:default")
         s.ok("principal create batch --role Reader@key:demo --token-out batch.token")
         s.ok("principal update batch --add-group jobs")
+        s.ok("principal update batch --home-ring billing")
     if s.offers("principal home"):
         s.ok("principal home app --ring billing")
         s.ok("principal home app")

@@ -3,7 +3,7 @@
 
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_proto::dispatch::{Route, RouteFuture};
+use conclave_proto::dispatch::{Route, RouteFuture, too_many_items};
 use conclave_service::error::ApiError;
 use conclave_service::request::barrier_batcher::ReadBarrierBatcher;
 use conclave_service::request::call_context::INDEX;
@@ -79,7 +79,10 @@ fn convert_transport_error(response: &Response<Body>) -> Option<ApiError> {
     }
     match status.code() {
         Code::OutOfRange | Code::ResourceExhausted => Some(too_large(status.message())),
-        Code::InvalidArgument => Some(ApiError::field("items", status.message())),
+        Code::InvalidArgument => {
+            let field = if status.message() == too_many_items() { "items" } else { "message" };
+            Some(ApiError::field(field, status.message()))
+        }
         Code::Internal => Some(ApiError::field(
             "message",
             "the body is not a valid protobuf request for this method; see the .proto files",

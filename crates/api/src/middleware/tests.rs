@@ -83,6 +83,17 @@ async fn bytes_that_are_no_message_are_an_invalid_argument() {
     assert_eq!(reason(&refused), "INVALID_ARGUMENT");
 }
 
+#[test]
+fn only_an_overlong_batch_is_blamed_on_its_items() {
+    let blamed_field = |message: &str| {
+        let response = tonic::Status::invalid_argument(message).into_http();
+        fact(&super::convert_transport_error(&response).unwrap().into(), "field")
+    };
+
+    assert_eq!(blamed_field(&conclave_proto::dispatch::too_many_items()), "items");
+    assert_eq!(blamed_field("the request body ended in the middle of a message"), "message");
+}
+
 #[tokio::test]
 async fn reflection_requires_authentication() {
     let (wire, admin, _cluster) = wire().await;

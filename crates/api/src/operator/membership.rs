@@ -452,6 +452,11 @@ fn chosen<'a>(
 ) -> Result<&'a Member, ApiError> {
     let voters = || answers(reports).filter(|(member, _)| member.voter);
     if node == 0 && to == MemberChange::Leader {
+        if reports.iter().filter(|(member, _)| member.voter).count() == 1 {
+            let problem = "the cluster has only one voter, so no other node can become the leader";
+            return Err(ApiError::field("node", problem).with_next("add another voter first"));
+        }
+
         let followers = voters().filter(|(_, report)| report.leader.is_some());
         let others = followers.filter(|(member, report)| report.leader != Some(member.node_id));
         let best = others.max_by_key(|(_, report)| (!report.sealed, report.last_log_index));

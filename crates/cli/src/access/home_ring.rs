@@ -18,7 +18,13 @@ pub struct HomeRingArgs {
     pub(super) clear: bool,
 }
 
-pub(super) async fn run(args: HomeRingArgs, request_id: String, client: &Client) -> CliResult {
+/// `principal_json` renders the principal's name: `principal home` prints a string, and `principal update` an object.
+pub(super) async fn run(
+    args: HomeRingArgs,
+    principal_json: fn(&str) -> Value,
+    request_id: String,
+    client: &Client,
+) -> CliResult {
     let principal = args.name;
     let answer = match args.ring.or(args.clear.then(String::new)) {
         Some(ring) => {
@@ -44,7 +50,7 @@ pub(super) async fn run(args: HomeRingArgs, request_id: String, client: &Client)
         }
     };
     Ok(CommandOutput::new(
-        change_json!(answer, "principal": name, "home_ring": home.map(to_json)),
+        change_json!(answer, "principal": principal_json(name), "home_ring": home.map(to_json)),
         text,
     ))
 }

@@ -163,7 +163,7 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
     let answer = match verb {
         PrincipalSubcommand::List { group } => return list(group.as_deref(), &connect()?).await,
         PrincipalSubcommand::Home(args) => {
-            return home_ring::run(args, request_id, &connect()?).await;
+            return home_ring::run(args, |name| json!(name), request_id, &connect()?).await;
         }
         PrincipalSubcommand::Prepare(args) => return public_credentials::prepare(&args),
         PrincipalSubcommand::Create(args) => {
@@ -185,7 +185,8 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
             ..
         } => {
             let args = home_ring::HomeRingArgs { name, ring, clear };
-            return home_ring::run(args, request_id, &connect()?).await;
+            return home_ring::run(args, |name| json!({ "name": name }), request_id, &connect()?)
+                .await;
         }
         PrincipalSubcommand::Update { name, email: Some(email), .. } => {
             let request = v1::UpdatePrincipalRequest { request_id, principal: name, email };

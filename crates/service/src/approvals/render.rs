@@ -81,8 +81,11 @@ pub fn approval(
     };
     let statement = view.seal().map(|seal| record.statement(seal.keyspace));
     let needs = record.needs(state);
+    let needs_signatures = needs.iter().any(|need| need.policy.signing.is_required());
+    let signed = is_signed(record, &now, needs_signatures);
     let key = key_id(record);
     let instance = Resource::of_scope(state, record.scope).instance();
+
     v1::Approval {
         id: record.id.to_string(),
         command: record.name.clone(),
@@ -129,11 +132,23 @@ pub fn approval(
             expires_at_ms: statement.expires_at_ms,
             basis: statement.basis.to_vec(),
         }),
-        signed: needs.iter().any(|need| need.policy.signing.is_required()),
-        security_keys: needs.iter().any(|need| need.policy.signing.needs_security_key()),
+        signed,
+        security_keys: signed && needs.iter().any(|need| need.policy.signing.needs_security_key()),
         waits_for_caller: state
             .principal(caller)
             .is_some_and(|caller| approvals::awaits(state, &caller, record, point.now)),
+    }
+}
+
+/// Whether a request counts only signatures. The policy may have changed since a request closed, so its votes decide then.
+fn is_signed(record: &ApprovalRecord, state: &ApprovalState, needs_signatures: bool) -> bool {
+    let mut signatures = record.approvals.iter().filter(|vote| vote.signature.is_some());
+    match state {
+        ApprovalState::Open => needs_signatures,
+        ApprovalState::Executed { .. } | ApprovalState::Failed { .. } => {
+            signatures.count() >= record.quorum.get().into()
+        }
+        _ => needs_signatures || signatures.any(|vote| vote.principal == record.requested_by),
     }
 }
 

@@ -91,6 +91,19 @@ async fn a_membership_change_that_would_lose_quorum_is_refused() {
 }
 
 #[tokio::test]
+async fn a_transfer_without_another_voter_is_refused_with_an_error_that_is_not_retried() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let olga = admin.colleague("olga", "Operator").await;
+    let to = v1::MemberChange::Leader.into();
+
+    let request = v1::ChangeMemberRequest { request_id: request_id(), to, ..Default::default() };
+    let refused = olga.change_member(request).await.unwrap_err();
+
+    assert_eq!(reason(&refused), "INVALID_ARGUMENT");
+    assert!(refused.message().contains("only one voter"), "{refused:?}");
+}
+
+#[tokio::test]
 async fn a_revoked_certificate_is_refused_on_open_connections() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let olga = admin.colleague("olga", "Operator").await;
