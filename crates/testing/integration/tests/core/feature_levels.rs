@@ -7,7 +7,8 @@ use conclave_core::machine::command::{Command, CommandKind};
 use conclave_core::machine::outcome::Refusal;
 
 /// The number of commands that each released feature level knows, from level 1 on. A release appends its levels.
-const RELEASED_COMMANDS: [usize; 14] = [35, 54, 56, 56, 58, 60, 61, 67, 69, 70, 78, 87, 88, 101];
+const RELEASED_COMMANDS: [usize; 15] =
+    [35, 54, 56, 56, 58, 60, 61, 67, 69, 70, 78, 87, 88, 101, 110];
 
 /// A released node cannot decode a command that was added later, although it supports that command's level.
 #[test]

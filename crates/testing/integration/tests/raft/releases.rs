@@ -58,12 +58,17 @@ async fn digests(data: &Path) -> (StateDigest, StateDigest) {
         let entry: LogEntry = codec::decode(&bytes).unwrap();
         if let EntryPayload::Normal(LogPayload::Command(entry)) = entry.payload {
             apply(&mut records, &mut digest, index, &entry);
+            // Commands read the members, which never change in these logs.
+            actual::record(
+                &mut records,
+                &mut digest,
+                State(&state).actual_members().unwrap_or_default(),
+            );
         }
     }
     // The applier writes Raft's membership and its hash outside of `apply`.
     let membership = state.get(Table::Meta, MEMBERSHIP).unwrap();
     note_membership(&mut records, &mut digest, membership[..].try_into().unwrap());
-    actual::record(&mut records, &mut digest, State(&state).actual_members().unwrap_or_default());
     log.close().await.unwrap();
     assert_eq!(fatal.reason(), None);
     (StateDigest::of(&state), digest)

@@ -18,7 +18,7 @@ const STEPS: u64 = 500;
 
 /// The feature levels at which released clusters run, and that of this release.
 fn levels() -> BTreeSet<u32> {
-    [1, 11, 13, 14, SUPPORTED].into()
+    [1, 11, 13, 14, 15, SUPPORTED].into()
 }
 
 #[test]
