@@ -210,6 +210,44 @@ def test_no_statement_changes_a_tenant_or_record_id(shop, cipher):
                 operation(session)
 
 
+def test_no_statement_clears_a_value_and_leaves_its_index(shop, cipher):
+    Person = new_model(shop, cipher)
+    save(shop, Person(id=1, tenant="a", email="e", photo=b"p"))
+    upsert = postgresql.insert(Person).values(id=1, tenant="a")
+
+    def save_in_bulk(session):
+        person = session.get(Person, 1)
+        person.photo = None
+        session.bulk_save_objects([person])
+
+    for operation in [
+        save_in_bulk,
+        lambda session: session.execute(update(Person.__table__).values(photo=None)),
+        lambda session: session.execute(upsert.on_conflict_do_update(index_elements=["id"], set_={"photo": None})),
+    ]:
+        with Session(shop.engine) as session, pytest.raises(UnsupportedOperationError, match="without its index"):
+            operation(session)
+
+    with Session(shop.engine) as session:
+        assert session.execute(update(Person.__table__).values(photo=None, photo_index=None)).rowcount == 1
+
+
+def test_bulk_mappings_without_an_encrypted_value_may_reuse_one_dictionary(shop, cipher):
+    Person = new_model(shop, cipher)
+    for number in 1, 2, 3:
+        save(shop, Person(id=number, tenant="a", email=str(number)))
+
+    def rows():
+        row = {"edits": 5}
+        for number in 1, 2, 3:
+            row["id"] = number
+            yield row
+
+    with Session(shop.engine) as session:
+        session.bulk_update_mappings(Person, rows())
+        assert session.scalars(select(Person.edits)).all() == [5, 5, 5]
+
+
 def test_a_tenant_in_a_parent_table_changes_only_together_with_the_value(shop, cipher):
     Parent = small_model(cipher, "parents")
 

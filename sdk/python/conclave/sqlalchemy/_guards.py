@@ -1,4 +1,4 @@
-"""Refuses models and statements that would change a tenant or record ID without encrypting the row's values again."""
+"""Refuses models and statements that would drop an encrypted value, or part it from its tenant, record ID or index."""
 
 import functools
 import weakref
@@ -13,6 +13,8 @@ from ._storage import ASSIGN_AGAIN, USE_OBJECTS, Layout, UnsupportedOperationErr
 
 # This entry of a column's `info` has the name of an encrypted attribute that is bound to the column.
 BOUND = "conclave_bound"
+# For the ciphertext of a searchable attribute, this entry has the key of its index column.
+INDEX = "conclave_index"
 HARMLESS_ACTIONS = ("", "NO ACTION", "RESTRICT")
 
 # The transactions in which a flush is saving rows, which it checks by itself. A failed flush ends its transaction.
@@ -31,6 +33,9 @@ def guard_bound_columns(layout: Layout, mapper: Mapper[Any], model: type) -> Non
             )
         for inherited in mapper.get_property_by_column(column).columns:
             inherited.info[BOUND] = layout.name
+
+    if layout.index_key:
+        mapper.columns[layout.ciphertext_key].info[INDEX] = mapper.columns[layout.index_key].key
 
     for statement in "insert", "update":
         event.listen(mapper.base_mapper, f"before_{statement}", _begin_flush, propagate=True)
@@ -65,8 +70,12 @@ def _refuse_bulk_moves(connection: Connection, statement: Any, rows: Any, row: A
     if not isinstance(statement, Insert | Update) or _transaction(connection) in _flushing:
         return
 
-    for column in _updated_columns(statement, rows[0] if rows else row):
-        if name := getattr(column, "info", {}).get(BOUND):
+    columns = list(_updated_columns(statement, rows[0] if rows else row))
+    for column in columns:
+        info = getattr(column, "info", {})
+        if INDEX in info and all(other.key != info[INDEX] for other in columns):
+            raise UnsupportedOperationError(f"a statement cannot change {column.key} without its index; {USE_OBJECTS}")
+        if name := info.get(BOUND):
             raise UnsupportedOperationError(
                 f"{name} is bound to {column.key}, which a statement cannot change; on each object, {ASSIGN_AGAIN}"
             )
@@ -106,14 +115,19 @@ def _refuse_encrypted_keys(mapper: Mapper[Any], keys: Iterable[object]) -> None:
             raise UnsupportedOperationError(f"a bulk statement cannot encrypt {key}; {USE_OBJECTS}")
 
 
+def _checked_rows(model: Any, rows: Iterable[Any]) -> Iterator[Mapping[str, Any]]:
+    """Checks each row when SQLAlchemy reads it, because a generator may reuse one dictionary."""
+    mapper = inspect(model).mapper
+    for row in rows:
+        mapping = row if isinstance(row, Mapping) else dict(row)
+        _refuse_encrypted_keys(mapper, mapping)
+        yield mapping
+
+
 def _checking_mappings(method: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(method)
     def checked(session: Session, mapper: Any, mappings: Iterable[Any], *args: Any, **kwargs: Any) -> None:
-        rows = list(mappings)
-        if entity := inspect(mapper, raiseerr=False):
-            _refuse_encrypted_keys(entity.mapper, {key for row in rows for key in dict(row)})
-
-        method(session, mapper, rows, *args, **kwargs)
+        method(session, mapper, _checked_rows(mapper, mappings), *args, **kwargs)
 
     return checked
 
