@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Records which sections of `.ci/run` passed on which commit, so that a run can be resumed.
 
-# One line for each finished section: its name, scale, commit, the commit of the program under test, result and seconds.
+# A line for each start and end of a section: its name, scale, commit, the commit of the program under test, result and seconds.
 readonly RESULTS=target/ci-results.txt
 
 # Prints the checkout's commit, with a `+` if it has uncommitted changes.
@@ -11,7 +11,14 @@ checkout_commit() {
 
 # Prints the commit of the program under test, or `-`. It is older than the checkout's if a section runs without a build.
 program_commit() {
-    "$BIN" -V 2>/dev/null | grep -oE '[0-9a-f]{12}' || echo -
+    local commit name
+    commit=$("$BIN" -V 2>/dev/null | grep -oE '[0-9a-f]{12}' || echo -)
+
+    # The program's version does not show that it was built from uncommitted changes.
+    for name in "${BUILDS[@]}"; do
+        [[ $(latest_result "$name") != "$commit+ "* ]] || commit+=+
+    done
+    echo "$commit"
 }
 
 record_result() {

@@ -16,6 +16,7 @@ main() {
     if [ "$mode" = --status ]; then
         [ "${#named[@]}" != 0 ] || mapfile -t named < <(parts_of "${SELECTED[@]}")
         print_results "$since" "${named[@]}"
+        require_commit
         return
     fi
 
@@ -51,10 +52,12 @@ parse_arguments() {
     done
 
     [ -z "$since" ] || [ -n "$mode" ] || refuse "--since needs --resume or --status"
-    if [ "$mode" = --resume ] && [[ $(checkout_commit) == *+ ]]; then
-        refuse "no recorded result covers the checkout's uncommitted changes; commit them, or leave out --resume"
-    fi
+    [ "$mode" != --resume ] || require_commit
     since=$(git rev-parse "${since:-HEAD}")
+}
+
+require_commit() {
+    [[ $(checkout_commit) != *+ ]] || refuse "no recorded result covers the checkout's uncommitted changes; commit or remove them"
 }
 
 check_name() {
@@ -108,6 +111,7 @@ run_section() {
     local command=("section_${section//-/_}" "${name#*:}")
     commit=$(checkout_commit)
     is_among "$name" "${BUILDS[@]}" || program=$(program_commit)
+    record_result "$name" "$commit" "$program" unfinished -
     echo "=== [$began s] $name"
 
     # A function that is called as a condition ignores `set -e`, so the status is read afterwards.
@@ -126,6 +130,7 @@ run_section() {
     fi
     read -r wall user system < <(tail -n 1 "$state/$name.time")
     add_to_report "$name" "$began" "$wall" "$((user + system))" "$result"
+    [ "$commit" = "$(checkout_commit)" ] || commit=${commit%+}+
     record_result "$name" "$commit" "$program" "$result" "$wall"
     echo "=== [$SECONDS s] $name took $wall s"
 }

@@ -110,6 +110,19 @@ class ScheduleTest(unittest.TestCase):
         change.unlink()
         self.assertEqual(self.ci("--resume"), (0, ALL))
 
+    def test_a_program_from_uncommitted_changes_and_a_killed_repetition_do_not_count(self):
+        self.ci()
+        self.ci("long:one", killed="one")
+
+        change = self.root / "change"
+        change.touch()
+        self.assertEqual(self.ci("--status", "quick"), (2, []))
+        self.ci("build")
+        change.unlink()
+        self.ci("quick")
+
+        self.assertEqual(self.ci("--resume"), (0, ["build", "quick", "one"]))
+
     def test_the_status_lists_every_part_and_fails_until_all_have_passed(self):
         self.ci("build", "quick", "long", failing="one")
 
