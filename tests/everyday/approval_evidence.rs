@@ -45,12 +45,13 @@ pub fn outlasts_its_request(
     let deletion = request("key delete deeds --yes --reason CHG-7777")?;
     sign(&deletion)?;
 
-    admin.ok(&words("policy set instance:default --preset dual-delete --signed --yes"))?;
-    let removal = waits(&admin.run(&words("policy remove instance:default --yes -o json"))?)?;
+    admin.ok(&words("instance create drafts"))?;
+    admin.ok(&words("policy set instance:drafts --preset dual-delete --signed --yes"))?;
+    let removal = waits(&admin.run(&words("policy remove instance:drafts --yes -o json"))?)?;
     let removal = removal["id"].as_str().unwrap_or_default().to_owned();
     sign(&removal)?;
     let without_policy = admin.json(&["approval", "show", &removal])?;
-    ensure(without_policy["signed"] == true, || without_policy.to_string())?;
+    ensure(without_policy["approval_request"]["signed"] == true, || without_policy.to_string())?;
 
     restart_with_fast_clock(cluster)?;
     wait_until(Duration::from_secs(120), "the deletion of the request", || {

@@ -12,6 +12,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::approvals::entitlement::Entitlement;
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::timers;
@@ -81,8 +82,9 @@ pub fn approval(
     };
     let statement = view.seal().map(|seal| record.statement(seal.keyspace));
     let needs = record.needs(state);
-    let needs_signatures = needs.iter().any(|need| need.policy.signing.is_required());
-    let signed = is_signed(record, &now, needs_signatures);
+    let follows = |rule| {
+        follows_rule(record, &now, rule, needs.iter().any(|need| need.policy.signing >= rule))
+    };
     let key = key_id(record);
     let instance = Resource::of_scope(state, record.scope).instance();
 
@@ -132,23 +134,35 @@ pub fn approval(
             expires_at_ms: statement.expires_at_ms,
             basis: statement.basis.to_vec(),
         }),
-        signed,
-        security_keys: signed && needs.iter().any(|need| need.policy.signing.needs_security_key()),
+        signed: follows(SigningRule::AnyKey),
+        security_keys: follows(SigningRule::SecurityKey),
         waits_for_caller: state
             .principal(caller)
             .is_some_and(|caller| approvals::awaits(state, &caller, record, point.now)),
     }
 }
 
-/// Whether a request counts only signatures. The policy may have changed since a request closed, so its votes decide then.
-fn is_signed(record: &ApprovalRecord, state: &ApprovalState, needs_signatures: bool) -> bool {
-    let mut signatures = record.approvals.iter().filter(|vote| vote.signature.is_some());
+/// Whether a request counts only the votes that `rule` accepts. `is_in_force` says whether a policy has that rule now.
+/// The policy may have changed since a request closed, so its votes decide then.
+fn follows_rule(
+    record: &ApprovalRecord,
+    state: &ApprovalState,
+    rule: SigningRule,
+    is_in_force: bool,
+) -> bool {
+    let is_accepted =
+        |vote: &&Approval| rule.accepts(vote.signature.as_ref().map(|signature| signature.key()));
+    let mut accepted = record.approvals.iter().filter(is_accepted);
+
     match state {
-        ApprovalState::Open => needs_signatures,
-        ApprovalState::Executed { .. } | ApprovalState::Failed { .. } => {
-            signatures.count() >= record.quorum.get().into()
+        ApprovalState::Open => is_in_force,
+        // The custodians' override needs no quorum.
+        ApprovalState::Executed { .. } | ApprovalState::Failed { .. }
+            if record.recovered_at_ms.is_none() =>
+        {
+            accepted.count() >= record.quorum.get().into()
         }
-        _ => needs_signatures || signatures.any(|vote| vote.principal == record.requested_by),
+        _ => is_in_force || accepted.any(|vote| vote.principal == record.requested_by),
     }
 }
 
