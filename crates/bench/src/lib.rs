@@ -16,6 +16,7 @@ mod args;
 pub mod baseline;
 pub mod binding_cost;
 mod comparison;
+mod interruption;
 mod json;
 pub mod key_count_scaling;
 pub mod load;

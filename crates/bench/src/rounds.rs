@@ -6,6 +6,7 @@ use crate::baseline::cipher::cipher;
 use crate::baseline::etcd::{self, EtcdBaseline};
 use crate::baseline::openbao::{self, OpenBaoBaseline, OpenBaoOperation, OpenBaoWorkload};
 use crate::baseline::{fsync, rsa};
+use crate::interruption::unless_interrupted;
 use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::machine::{self, BuildInfo};
 use crate::plan::{ACTIVE_KEYS, LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
@@ -21,8 +22,7 @@ use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload,
     KeyToggleWorkload, batches,
 };
-use conclave_client::{Error, Reason};
-use conclave_platform::process::interrupted;
+use conclave_client::Error;
 use conclave_version::Build;
 use futures::future::{join_all, try_join_all};
 use std::cell::Cell;
@@ -55,29 +55,14 @@ pub(crate) async fn run(
     build: Build,
     progress: &dyn Fn(&str),
 ) -> Result<BenchReport, Error> {
-    let samples = sample(&[target], measured, ROUNDS, options, progress).await?;
+    let samples =
+        unless_interrupted(sample(&[target], measured, ROUNDS, options, progress)).await?;
     Ok(BenchReport::new(machine::this(), BuildInfo::new(build, target.is_debug_build), &samples[0]))
 }
 
 /// Runs `rounds` rounds, and returns the samples of each target. Measurements that are impossible here (no etcd, no
 /// follower, no development node) are skipped.
 pub(crate) async fn sample(
-    targets: &[&TargetCluster],
-    measured: &[MeasurementSpec],
-    rounds: usize,
-    options: &BenchOptions,
-    progress: &dyn Fn(&str),
-) -> Result<Vec<Vec<RoundSamples>>, Error> {
-    // Dropping the future stops the baselines' servers, which would outlive a process that a signal kills.
-    tokio::select! {
-        samples = run_rounds(targets, measured, rounds, options, progress) => samples,
-        () = interrupted() => {
-            Err(Error::new(Reason::Interrupted, "the benchmark was interrupted", "run it again"))
-        }
-    }
-}
-
-async fn run_rounds(
     targets: &[&TargetCluster],
     measured: &[MeasurementSpec],
     rounds: usize,

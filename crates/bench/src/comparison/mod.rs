@@ -10,6 +10,7 @@ use dev_cluster::DevCluster;
 use serde::Serialize;
 
 use crate::args::BenchOptions;
+use crate::interruption::unless_interrupted;
 use crate::machine::{self, BuildInfo, MachineInfo};
 use crate::plan::{self, ReportRowSpec};
 use crate::report::{RoundSamples, median};
@@ -57,12 +58,13 @@ pub(crate) async fn run(
     let measured = plan::measurements_named(rows.iter().map(|row| row.of).collect());
 
     progress("starting the clusters");
-    let old_cluster = DevCluster::start(old).await?;
-    let new_cluster = DevCluster::start(new).await?;
+    let old_cluster = unless_interrupted(DevCluster::start(old)).await?;
+    let new_cluster = unless_interrupted(DevCluster::start(new)).await?;
     let targets = [&old_cluster.target, &new_cluster.target];
     let has_debug_build = targets.iter().any(|target| target.is_debug_build == Some(true));
 
-    let samples = rounds::sample(&targets, &measured, ROUNDS, options, progress).await;
+    let samples =
+        unless_interrupted(rounds::sample(&targets, &measured, ROUNDS, options, progress)).await;
     tokio::join!(old_cluster.stop(), new_cluster.stop());
     let samples = samples?;
 

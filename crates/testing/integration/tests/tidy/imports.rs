@@ -32,7 +32,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("protogen", &["formats"]),
     ("outbound", &["formats", "platform"]),
     ("conventions", &["client", "formats"]),
-    ("bench", &["client", "conventions", "formats", "git-commit", "proto", "version"]),
+    ("bench", &["client", "conventions", "formats", "git-commit", "platform", "proto", "version"]),
     // Signed approvals are verified without a cluster. `conclave kmip` reads certificate requests.
     (
         "cli",
