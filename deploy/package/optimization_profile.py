@@ -4,6 +4,7 @@ import hashlib
 import json
 import lzma
 import sys
+import tomllib
 from pathlib import Path
 
 from release import ROOT, run, sha256, write
@@ -17,10 +18,14 @@ RECORD = "record it again with deploy/package/train.py"
 
 def current_inputs() -> dict[str, str]:
     """Describes what a build on this machine uses."""
+    profiles = tomllib.loads((ROOT / "Cargo.toml").read_text("utf-8"))["profile"]
+    settings = json.dumps([profiles["release"], profiles["packaged"]], sort_keys=True)
+
     return {
         "target": run("rustc", "--print", "host-tuple").strip(),
         "rustc": run("rustc", "--version").strip(),
         "Cargo.lock": sha256(ROOT / "Cargo.lock"),
+        "Cargo profile": hashlib.sha256(settings.encode()).hexdigest(),
     }
 
 
@@ -31,7 +36,7 @@ def store(merged: Path) -> Path:
 
 
 def check_current() -> None:
-    """Exits if the profile is for this target, but for another compiler or other versions of the crates."""
+    """Exits if the profile is for this target, but for another compiler, other settings or other crates."""
     recorded = json.loads(INPUTS.read_text())
     current = current_inputs()
     if recorded["target"] == current["target"] and recorded != current:
@@ -48,7 +53,7 @@ def compiler_flags(work: Path) -> list[str]:
             print(f"warning: building without the optimization profile, which is for {recorded[name]}", file=sys.stderr)
             return []
     if recorded != current:
-        print(f"warning: the optimization profile predates Cargo.lock; {RECORD}", file=sys.stderr)
+        print(f"warning: the optimization profile predates Cargo.lock or Cargo.toml; {RECORD}", file=sys.stderr)
 
     # Cargo notices changed flags, but not a changed file, so the name depends on the contents.
     counts = lzma.decompress(COUNTS.read_bytes())

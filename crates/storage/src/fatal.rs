@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// A callback invoked once, with the reason, when a write cannot be made durable or a stored record is corrupt
 /// (invariant 11: the node stops rather than continue with unreliable data).
 ///
-/// In production the hook terminates the process. In simulation and tests it records the reason or panics. The caller
-/// never continues: [`FatalHook::stop`] unwinds if the hook returns. The hook fires once across all clones.
+/// In production the hook must not return, because the packaged program cannot unwind. In simulation and tests it records
+/// the reason or panics, and [`FatalHook::stop`] unwinds if it returns. The hook fires once across all clones.
 #[derive(Clone)]
 pub struct FatalHook {
     inner: Arc<FatalHookState>,

@@ -7,7 +7,8 @@ use tokio::sync::mpsc;
 /// Runs `read` on a thread of its own, and returns its result or the reason that it gives to its fatal hook.
 ///
 /// Storage cannot continue after a fatal error, and the packaged program cannot unwind. The thread therefore stays blocked
-/// until the command ends, so `read` must hold no lock that the command needs.
+/// with its memory until the command ends. `read` must hold no lock that the command needs, and return nothing that can
+/// still call the hook.
 pub(super) async fn catch_fatal_error<T, F>(read: impl FnOnce(FatalHook) -> F) -> io::Result<T>
 where
     T: Send + 'static,
