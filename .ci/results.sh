@@ -47,6 +47,7 @@ has_passed_since() {
 # Prints the latest results of the sections after $1. Fails unless all have passed since commit $1.
 print_results() {
     local name commit program result seconds status=0 row='%-32s %-14s %-13s %7s  %s\n'
+    echo "Results with CONCLAVE_TEST_SCALE=$CONCLAVE_TEST_SCALE. Those before ${1:0:12} or with uncommitted changes (+) are outdated."
     # shellcheck disable=SC2059
     printf "$row" section commit program 'wall s' result
 

@@ -36,7 +36,14 @@ parse_arguments() {
     mode='' since='' named=()
     while [ $# -gt 0 ]; do
         case $1 in
-            --resume | --status) mode=$1 ;;
+            -h | --help)
+                printf '%s\nsections: %s\n' "$USAGE" "${SECTIONS[*]}"
+                exit
+                ;;
+            --resume | --status)
+                [ -z "$mode" ] || refuse "pass only one of --resume and --status"
+                mode=$1
+                ;;
             --since)
                 shift
                 is_since HEAD "${1:-}" || refuse "--since needs the checked-out commit or an earlier one, not '${1:-}'"
@@ -51,6 +58,7 @@ parse_arguments() {
         shift
     done
 
+    is_among "$CONCLAVE_TEST_SCALE" ci full || refuse "CONCLAVE_TEST_SCALE must be ci or full, not '$CONCLAVE_TEST_SCALE'"
     [ -z "$since" ] || [ -n "$mode" ] || refuse "--since needs --resume or --status"
     [ "$mode" != --resume ] || require_commit
     since=$(git rev-parse "${since:-HEAD}")
@@ -74,7 +82,7 @@ refuse() {
 }
 
 is_among() {
-    [[ " ${*:2} " == *" $1 "* ]]
+    [[ $1 != *" "* && " ${*:2} " == *" $1 "* ]]
 }
 
 # Prints the given names, but `SECTION:PART` for each part of a section that has parts.

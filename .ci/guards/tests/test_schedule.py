@@ -136,3 +136,7 @@ class ScheduleTest(unittest.TestCase):
         for arguments in "typo", "long:three", "quick:", "--typo", "--since HEAD", "--resume --since", "--since typo":
             self.assertEqual(self.ci("build", *arguments.split()), (2, []), arguments)
             self.assertIn("usage:", self.output)
+
+        self.assertEqual(self.ci("--status", "--resume"), (2, []))
+        self.assertEqual(self.ci("build quick"), (2, []))
+        self.assertEqual(self.ci(scale="ful"), (2, []))
