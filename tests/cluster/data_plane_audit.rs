@@ -32,6 +32,13 @@ fn kill_9_loses_no_record_of_an_answer() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
     cluster.cli().ok(&["key", "create", "used"])?;
     let victim = cluster.wait_leader(&cluster.ids())?;
+    // A node first writes its change records after a second. On a fast machine, the victim never runs for that long.
+    let changes = cluster.node(victim).dir().join("data/audit/changes-000000000000");
+    wait_until(Duration::from_secs(60), "the first change records", || {
+        let has_records = fs::metadata(&changes).is_ok_and(|file| file.len() > 0);
+        has_records.then_some(()).ok_or_else(|| format!("{} is missing", changes.display()))
+    })?;
+
     let sizes = Arc::new(AtomicU64::new(1));
     let scale = Scale::from_env().map_err(Failure::harness)?;
     let (kills, before) = (scale.pick(3, 20), scale.pick(300, 5_000));
