@@ -74,7 +74,7 @@ pub struct DeletionPolicyArgs {
     /// Minimum time from disabling a key until it can be enabled again, such as 30s
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     enable_cooldown: Option<u64>,
-    /// Minimum time from destruction until a key can be restored, such as 30s
+    /// Minimum time from destruction until a key can be restored, such as 30s; ignored if it exceeds half the restore window
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     restore_cooldown: Option<u64>,
     /// Minimum time from a rotation until the next manual rotation, such as 1h
