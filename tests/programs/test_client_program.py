@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from setup_support import PlannedCluster
-from support import CLIENT, CONCLAVE, read
+from support import CLIENT, CONCLAVE, read, wait
 
 ROOT = Path(__file__).parents[2]
 sys.path.append(str(ROOT / "deploy/package"))
@@ -69,10 +69,13 @@ def test_people_set_up_unseal_approve_and_audit_with_only_the_client(tmp_path):
 
         (tmp_path / "report.json").write_text(json.dumps(cluster.json("audit", "report", person="audrey")))
         cluster.run("audit", "export", "--out", "export", person="audrey")
+        # A node first writes its change records after a second, and an optimized one can get here sooner.
+        audit = cluster.root(1) / "var/lib/conclave/data/audit"
+        wait("node 1 has written change records", lambda: any(it.stat().st_size for it in audit.glob("changes-*")))
         cluster.stop(1)
         assert cluster.json("audit", "verify", "export", "--report", "report.json")["report"]["ok"]
 
-        copy = shutil.copytree(cluster.root(1) / "var/lib/conclave/data/audit", tmp_path / "copy")
+        copy = shutil.copytree(audit, tmp_path / "copy")
         assert cluster.json("audit", "verify", copy)["ok"]
         [changes] = copy.glob("changes-*[0-9]")
         changes.write_bytes(changes.read_bytes().replace(b"Unseal", b"Unreal").replace(b"Create", b"Delete"))
