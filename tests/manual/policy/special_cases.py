@@ -38,7 +38,7 @@ SPECIAL_CASES = [
         is_one_call=True,
     ),
     SpecialCase(r"^node manage\.mjs delete", TWO_STEPS, first_step="node manage.mjs authorize $id"),
-    SpecialCase(r"key delete deeds", "the page collects all signatures itself", page_signs=True),
+    SpecialCase(r"key delete (deeds|treasury/bonds)", "the page collects all signatures itself", page_signs=True),
     SpecialCase(
         r"^tofu -chdir=(aws|vault) (apply|destroy)",
         "Terraform is run again after an approval, and changes up to three resources",
