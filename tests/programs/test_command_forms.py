@@ -12,6 +12,7 @@ from support import Site, wait
 
 DAY_S = 86_400
 MAX_WIDTH = 100
+WAITING = 4
 LONG = "settlement-reconciliation-service-europe-west"
 EXAMPLES = Path(__file__).parents[2] / "crates/cli/src/help/examples.txt"
 
@@ -140,6 +141,29 @@ def test_every_end_of_validity_is_a_duration_or_a_time(shell, form):
     check = ["openssl", "x509", "-in", f"pki/{form}.pem", "-checkend"]
     verdicts = [shell.site.execute(*check, days * DAY_S, check=False).stdout for days in (39, 41)]
     assert verdicts == ["Certificate will not expire\n", "Certificate will expire\n"]
+
+
+def test_a_credential_that_waits_for_approval_warns_that_its_date_moves(site):
+    site.development_cluster("--nodes", "1", "--policy", "dual-control")
+    site.run("principal", "create", "app")
+    date = f"{datetime.fromtimestamp(time.time() + 40 * DAY_S, UTC):%Y-%m-%d}"
+
+    def warns(line, waits=True):
+        done = site.run(*line.split(), check=False)
+        assert done.returncode == (WAITING if waits else 0), done.stderr
+        return "the wait postpones the time in --expires" in done.stderr
+
+    for name, when in (("date", date), ("duration", "30d")):
+        site.run("principal", "prepare", f"b-{name}", "--token-out", f"b-{name}.token", "--out", f"{name}.json")
+        for line in (
+            f"token create app --token-out {name}.token",
+            f"access-key create app --out {name}.credentials",
+            f"principal create a-{name} --token-out a-{name}.token",
+            f"principal create b-{name} --credentials {name}.json",
+        ):
+            assert warns(f"{line} --expires {when}") == (when == date), line
+
+    assert not warns(f"token create admin --token-out own.token --expires {date}", waits=False)
 
 
 def test_a_merged_command_answers_like_its_older_form(shell):

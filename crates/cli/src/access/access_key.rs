@@ -137,6 +137,10 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
             ttl_s,
         })
         .await?;
+    if !answer.approval.is_empty() {
+        args.ttl.warn_if_postponed();
+    }
+
     let (secret, key) = (Zeroizing::new(answer.secret), answer.token.unwrap_or_default());
     if secret.is_empty() && answer.approval.is_empty() {
         let id = key.access_key_id;

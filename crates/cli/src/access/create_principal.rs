@@ -77,12 +77,12 @@ pub(super) async fn run(
     }
 
     let mut request = args.request(request_id)?;
-    let Some(path) = &args.token_out else { return Ok(client.onboard_principal(request).await?) };
+    let Some(path) = &args.token_out else { return Ok(onboard(request, args.ttl, client).await?) };
 
     // The file comes first, so that no failure can lose the secret of a valid token.
     let token = prepared_token::save_or_reuse(path)?;
     request.token_sha256 = token.hash.to_vec();
-    let answer = client.onboard_principal(request).await;
+    let answer = onboard(request, args.ttl, client).await;
 
     match &answer {
         Err(error) if error.reason == Reason::ApprovalRequired => output::note(&format!(
@@ -95,6 +95,20 @@ pub(super) async fn run(
         _ => {}
     }
     Ok(answer?)
+}
+
+async fn onboard(
+    request: v1::OnboardPrincipalRequest,
+    ttl: Option<Lifetime>,
+    client: &Client,
+) -> Result<v1::PrincipalAnswer, Error> {
+    let answer = client.onboard_principal(request).await;
+
+    let waits = answer.as_ref().is_err_and(|error| error.reason == Reason::ApprovalRequired);
+    if let Some(ttl) = ttl.filter(|_| waits) {
+        ttl.warn_if_postponed();
+    }
+    answer
 }
 
 impl CreateArgs {

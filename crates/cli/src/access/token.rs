@@ -158,6 +158,10 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
             client.create_limited_token(request).await?
         }
     };
+    if let Some(ttl) = args.ttl.filter(|_| !answer.approval.is_empty()) {
+        ttl.warn_if_postponed();
+    }
+
     let secret = Zeroizing::new(answer.secret);
     let token = answer.token.unwrap_or_default();
     if secret.is_empty() && !answer.approval.is_empty() {

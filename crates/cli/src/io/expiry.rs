@@ -36,6 +36,16 @@ impl Lifetime {
         let earlier = Duration::from_millis(earlier_ms);
         earlier == self.duration || (self.is_until_time && earlier > self.duration)
     }
+
+    /// For a credential that waits for approval: warns that it will outlast the time that the user gave, if any.
+    pub(crate) fn warn_if_postponed(self) {
+        if self.is_until_time {
+            output::warn(
+                "the lifetime counts from the approval, so the wait postpones the time in --expires; to end access at a \
+                 fixed time, limit the principal's roles with `conclave role bind --expires`",
+            );
+        }
+    }
 }
 
 /// Whether `text` is meant as a time rather than as a duration. `7d ago` and eight digits are times.
