@@ -25,11 +25,6 @@ pub struct SettingChanges {
 }
 
 impl Config {
-    /// Returns the settings in which `wanted` differs from this configuration.
-    pub fn changes_to(&self, wanted: &Config) -> SettingChanges {
-        self.after_reload(wanted).1
-    }
-
     /// Returns this configuration with the reloadable settings of `wanted`, and all differences between the two.
     pub fn after_reload(&self, wanted: &Config) -> (Config, SettingChanges) {
         let mut reloaded = self.clone();

@@ -397,20 +397,20 @@ fn a_reload_takes_the_reloadable_settings_and_keeps_naming_the_others() {
     assert_eq!(reloaded, with(&[port]).unwrap());
     assert_eq!(changes.applied, ["notice.smtp.port"]);
     assert_eq!(changes.needs_restart, ["cache.keys"]);
-    assert_eq!(reloaded.changes_to(&wanted), SettingChanges { applied: Vec::new(), ..changes });
+    assert_eq!(reloaded.after_reload(&wanted).1, SettingChanges { applied: Vec::new(), ..changes });
 }
 
 #[test]
 fn the_initial_members_need_a_restart_only_if_this_node_moves() {
     let running = parse(GOOD).unwrap();
-    let moved = |host| running.changes_to(&parse(&GOOD.replace(host, "kms-9")).unwrap());
+    let moved = |host| running.after_reload(&parse(&GOOD.replace(host, "kms-9")).unwrap()).1;
 
     assert_eq!(moved("kms-2").at_next_start, ["cluster.initial_members"]);
     assert!(moved("kms-2").needs_restart.is_empty());
     assert_eq!(moved("kms-1").needs_restart, ["api.advertise", "peer.advertise"]);
 
     let spelled_out = with(&[("CONCLAVE__API__ADVERTISE", "kms-1.example.org:7400")]).unwrap();
-    assert_eq!(running.changes_to(&spelled_out), SettingChanges::default());
+    assert_eq!(running.after_reload(&spelled_out).1, SettingChanges::default());
 }
 
 #[test]
