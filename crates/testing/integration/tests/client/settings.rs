@@ -1,6 +1,7 @@
 //! Tests of settings that come from the environment or from memory.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use conclave_client::{Client, ClientBuilder, Reason};
 
@@ -75,4 +76,27 @@ async fn credentials_from_memory_need_no_file_and_are_never_shown() {
         assert!(error.contains("from memory") && !error.contains("hunter2"), "{error}");
     }
     assert_eq!(builder.renew_token_file().build().unwrap_err().reason, Reason::InvalidArgument);
+}
+
+#[tokio::test]
+async fn a_failure_of_the_background_renewal_is_reported() {
+    let pki = Pki::new();
+    let builder = Client::builder()
+        .addr(closed_addr().to_string())
+        .ca_cert(pki.path("ca.pem"))
+        .token_file(pki.write("token", JWT))
+        .timeout(Duration::from_millis(200));
+
+    let client = builder.renew_token_file().build().unwrap();
+
+    let reported = async {
+        loop {
+            match client.token_renewal_error() {
+                Some(error) => return error,
+                None => tokio::time::sleep(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    let error = tokio::time::timeout(Duration::from_secs(60), reported).await.unwrap();
+    assert_eq!(error.reason, Reason::Unreachable, "{error}");
 }
