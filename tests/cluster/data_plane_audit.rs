@@ -20,7 +20,7 @@ use conclave_harness::{Cluster, Failure, Result, Scale, ensure, wait_until};
 
 use crate::common::binary;
 
-/// The size of a segment header in bytes; see docs/design/formats.md.
+/// The size of a segment header in bytes; see docs/design/formats-audit.md.
 const HEADER: usize = 180;
 /// The number of connections: more than a node has workers, so that every worker's journal is written.
 const CLIENTS: usize = 16;

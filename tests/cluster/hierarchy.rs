@@ -1,4 +1,4 @@
-//! Unwraps a stopped node's key hierarchy as `docs/design/formats.md` describes, without Conclave's own cryptography, so that
+//! Unwraps a stopped node's key hierarchy as `docs/design/formats-keys.md` describes, without Conclave's own cryptography, so that
 //! leak scans know which bytes to look for.
 
 use std::fs;
@@ -123,9 +123,9 @@ fn unwrap(label: &str, key: &[u8], place: &[u8], wrapped: &[u8]) -> Result<Vec<u
         .map_err(|error| Failure::harness(error.to_string()))?;
     let mut cipher =
         Aes256Siv::new_from_slice(&siv_key).map_err(|error| Failure::harness(error.to_string()))?;
-    cipher
-        .decrypt([place], wrapped)
-        .map_err(|_| Failure::harness("a wrapped key does not open as docs/design/formats.md says"))
+    cipher.decrypt([place], wrapped).map_err(|_| {
+        Failure::harness("a wrapped key does not open as docs/design/formats-keys.md says")
+    })
 }
 
 /// Builds the canonical encoding: the label and each field, all length-prefixed.

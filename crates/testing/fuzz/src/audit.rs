@@ -1,4 +1,4 @@
-//! Targets for a node's audit files and for exports. `docs/design/formats.md` has the layouts.
+//! Targets for a node's audit files and for exports. `docs/design/formats-audit.md` has the layouts.
 
 use crate::input::{Files, disk_with, length, parts};
 use conclave_core::audit::AuditRecord;

@@ -1,4 +1,4 @@
-//! Targets for the files that a restore reads. `docs/design/formats.md` has the layouts.
+//! Targets for the files that a restore reads. `docs/design/formats-backups.md` has the layouts.
 
 use crate::input::{Files, length};
 use crate::node_files::with_checksums;

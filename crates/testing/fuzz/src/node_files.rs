@@ -1,4 +1,4 @@
-//! Targets for the files of a data directory. `docs/design/formats.md` has the layouts.
+//! Targets for the files of a data directory. `docs/design/formats-storage.md` has the layouts.
 
 use crate::input::{disk_with, length, parts};
 use conclave_core::state::record_store::Table;

@@ -1,7 +1,7 @@
 //! Invariant: a key's versions are numbered from 1 to the primary version without gaps, and no response ever names a
 //! version that the key does not have.
 //!
-//! From docs/design/formats.md (one version record per key and number, from 1) and the reference services, where a rotation
+//! From docs/design/formats-storage.md (one version record per key and number, from 1) and the reference services, where a rotation
 //! creates the next version and old ones remain for decryption (AWS KMS, "Rotate AWS KMS keys"; Google Cloud KMS, "Key
 //! rotation"). A gap means ciphertexts that can no longer be decrypted.
 //!

@@ -72,7 +72,7 @@ fn in_files(end: &MemberFinalState) -> Option<String> {
     Some(format!("record {seq} is another one in its files, or is missing there"))
 }
 
-/// Computes the hash of an audit record, as specified in docs/design/formats.md.
+/// Computes the hash of an audit record, as specified in docs/design/formats-audit.md.
 fn hash(record: &AuditRecord) -> [u8; 32] {
     let mut form = CanonicalHasher::new("conclave audit record v1");
     form.number(record.seq)
