@@ -75,6 +75,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::SignatureInvalid => {
             "sign the current request with a signing key that you registered before the request was made"
         }
+        Refusal::ApprovalOver { state } if matches!(state.as_str(), "executed" | "granted") => {
+            "the request has been approved, so it needs no further decision and no new request"
+        }
         Refusal::ApprovalOver { .. } => {
             "to create a new approval request, run the original command again"
         }

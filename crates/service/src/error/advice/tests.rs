@@ -1,5 +1,6 @@
 use super::after;
 use conclave_core::access::roles::Action;
+use conclave_core::approvals::ApprovalState;
 use conclave_core::keys::lifecycle::{
     DeletionPolicyError, DeletionPreset, KeyAction, KeyState, LifecycleStatus, TransitionError,
     allowed, transition,
@@ -70,4 +71,18 @@ fn policy_version_and_role_errors_have_specific_advice() {
         table.push_str(&format!("{refusal}\n   next: {}\n", after(&refusal)));
     }
     insta::assert_snapshot!("problems", table);
+}
+
+/// An approver who comes late must not cause a second rotation or deletion.
+#[test]
+fn only_a_request_that_was_not_approved_is_to_be_repeated() {
+    let advises_repeating = |state: ApprovalState| {
+        after(&Refusal::ApprovalOver { state: state.name().to_owned() })
+            .contains("run the original command again")
+    };
+
+    assert!(!advises_repeating(ApprovalState::Executed { index: 7 }));
+    assert!(!advises_repeating(ApprovalState::Granted));
+    assert!(advises_repeating(ApprovalState::Expired));
+    assert!(advises_repeating(ApprovalState::Void));
 }
