@@ -222,15 +222,16 @@ impl<'a> Testbed<'a> {
     /// Returns the leader if all members respond and all key holders are unsealed. Otherwise gives shares to one that is not.
     fn unseal_sealed(&self) -> Result<u32> {
         let (members, status) = (self.members(), self.access.status()?);
-        let seals =
-            members.iter().map(|id| Ok(status.node(*id)?.sealed.map(|sealed| (*id, sealed))));
-        let seals: Option<Vec<_>> = seals.collect::<Result<_>>()?;
+        // A sealed cluster admits no node, so a joining one is listed only after the unseal.
+        let listed = members.iter().filter_map(|id| status.node(*id).ok());
+        let seals: Option<Vec<_>> = listed.map(|node| Some((node.id, node.sealed?))).collect();
         let (seals, leader) = seals
             .zip(status.cluster.leader)
             .ok_or_else(|| Failure::violation(format!("{status:?}")))?;
         let Some((id, _)) =
             seals.into_iter().find(|(id, sealed)| *sealed && self.phase.kind.witness != Some(*id))
         else {
+            members.iter().try_for_each(|id| status.node(*id).map(drop))?;
             return Ok(leader);
         };
         self.shares.unseal(&self.cluster.cli_bare(&[id]).timeout("3s"), status.seal.epoch)?;
