@@ -88,6 +88,8 @@ struct Traces {
     sources: BTreeMap<String, &'static str>,
     /// The material in each key's versions.
     materials: BTreeMap<KeyId, BTreeSet<String>>,
+    /// The keys whose material is a placeholder, because they await an import.
+    with_placeholder: BTreeSet<KeyId>,
     /// The log index at which each material left its key.
     erased_at: BTreeMap<String, u64>,
 }
@@ -120,9 +122,14 @@ impl Traces {
             }
             let present = markers_in(&bytes_of(&state.versions(key)));
             let former = self.materials.insert(key, present.clone()).unwrap_or_default();
-            // An import replaces a placeholder, which was never used and which no receipt covers.
-            let is_import = matches!(step.executed, Some(Command::RotateKey(_)));
-            let erased = former.difference(&present).filter(|_| !is_import);
+
+            let had_placeholder = self.with_placeholder.remove(&key);
+            let awaits_import = state.key(key).map(|record| record.awaits_import.is_some());
+            self.with_placeholder.extend((awaits_import == Some(true)).then_some(key));
+
+            // A key's first version replaces the placeholder, which was never used and which no receipt covers.
+            let is_replaced = had_placeholder && awaits_import == Some(false);
+            let erased = former.difference(&present).filter(|_| !is_replaced);
             self.erased_at.extend(erased.map(|it| (it.clone(), index)));
         }
     }

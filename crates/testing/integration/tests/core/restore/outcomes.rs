@@ -227,7 +227,17 @@ impl Comparison<'_> {
                 Use::Version(..) => "a version that never stopped working is unusable",
             }));
         }
-        let expected = &uses(self.backup, key, end_ms) | &at_end;
+
+        let mut expected = &uses(self.backup, key, end_ms) | &at_end;
+        // A key whose usage limit was lowered rotates until it expires. It then lost Rewrap without the restore too.
+        let rewrap = Use::Primary(Operation::Rewrap);
+        let has_expired =
+            !uses(self.backup, key, end_ms).contains(&Use::Primary(Operation::Encrypt));
+        let worked_until_then = uses(self.restored, key, backup_ms).contains(&rewrap);
+        if has_expired && worked_until_then && !at_end.contains(&rewrap) {
+            expected.remove(&rewrap);
+        }
+
         let is_less_usable = expected.difference(&restored).any(|it| !it.is_export());
         if is_less_usable && !self.names(key.0, &[]) {
             findings.push("the output does not name a key that is less usable");
