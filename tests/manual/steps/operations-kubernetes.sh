@@ -179,7 +179,8 @@ check-restored() {
 # The restored node loses its volume. It must ask to be admitted instead of starting a second cluster.
 check-first-node-rejoins() {
     local member
-    kubectl -n kms delete pvc/data-conclave-1 pod/conclave-1
+    kubectl -n kms delete pvc data-conclave-1 --wait=false
+    kubectl -n kms delete pod conclave-1
     wait-not-a-member 1
     member=$(kubectl -n kms logs conclave-1 | grep -oP -- '--member \K\w+' | tail -1)
     cat /tmp/pods/hosts >>/etc/hosts
@@ -280,7 +281,7 @@ check-planned-cluster() {
     wait-for _have-stored-keys
 
     old=$(kubectl -n kms get pods -o 'jsonpath={.items[*].metadata.uid}')
-    kubectl -n kms delete pod conclave-{1,2,3}
+    kubectl -n kms delete pod conclave-{1,2,3} --wait=false
     wait-for _are-new-and-ready "$old"
     conclave decrypt cipher | grep -x 'attack at dawn'
 }
