@@ -13,6 +13,8 @@ echo "$name" >"$root/etc/hostname"
 install -D -m 0600 /run/manual/ssh-key "$root/root/.ssh/id_ed25519"
 cp /run/manual/ssh-key.pub "$root/root/.ssh/authorized_keys"
 echo "* $(cat "$root/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"
+# A terminal of sudo's own would hide from terminal.py that a program waits for an answer.
+install -m 0440 /dev/stdin "$root/etc/sudoers.d/terminal" <<<'Defaults !use_pty'
 
 ip netns add "$name"
 ip link add name "$name" master bridge0 up type veth peer name eth0 netns "$name"

@@ -14,7 +14,8 @@ provide-old-cluster() {
         prepare-host kms-$node
         scp target/dist/conclave_*.deb kms-$node:
         scp generated/hosts/kms-$node.example.org/conclave.toml kms-$node:/etc/conclave/
-        on kms-$node install -D /dev/stdin /etc/systemd/system/conclave.service.d/clock.conf <<<"Environment=$shifted"
+        printf '[Service]\nEnvironment=%s\n' "$shifted" |
+            on kms-$node install -D -m 0644 /dev/stdin /etc/systemd/system/conclave.service.d/clock.conf
         on kms-$node install /dev/stdin /usr/local/sbin/conclave </usr/local/bin/conclave
         on kms-$node install -d -m 0700 /var/lib/conclave
         scp -rp node-$node/data kms-$node:/var/lib/conclave/
