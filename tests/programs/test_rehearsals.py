@@ -12,7 +12,7 @@ import threading
 import time
 
 import pytest
-from offsite_support import URL, AcknowledgedChanges, Bucket, refused
+from offsite_support import SECRET, URL, AcknowledgedChanges, Bucket, refused
 from support import FULL, Site, listens, read, stop, wait
 from test_python_sdk import ROOT
 from wide_area import private_network
@@ -295,6 +295,8 @@ def test_the_last_release_is_stopped_by_a_new_claim_and_runs_the_promoted_direct
     site = private_site
     bucket = Bucket(site)
     claiming = ["--bucket", URL, *bucket.access]
+    # The last release does not remove typographic quotes.
+    (site.directory / "credentials").write_text(f"aws_access_key_id = dummy\naws_secret_access_key = {SECRET}\n")
     current = site.server_program
     site.server_program = [LAST_RELEASE]
     site.cluster(2, bucket.section)
