@@ -7,11 +7,13 @@
 pub(crate) mod clock;
 
 use crate::adapter::codec::decode;
+use crate::adapter::encoded_entry::EncodedEntry;
 use crate::adapter::types::{LogEntry, LogPayload, io_error};
 use conclave_core::codec::{self, Encodable};
 use conclave_core::feature_levels::WALL_CLOCKS;
 use conclave_core::health::alarms::CLOCK_DIFFERENCE;
 use conclave_core::limits::TIME_STEP_MS;
+use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::machine::model::{MachineRecord, UnconfirmedClockJump};
 use conclave_core::mutants::Mutant;
@@ -81,12 +83,13 @@ struct ClusterTimeState {
 
 impl ClusterTimeEstimator {
     /// Resumes from the cluster time saved in the log metadata. `newest_ms` is the latest timestamp in the log and the
-    /// state, and `machine` is the state's machine record.
+    /// state, `machine` is the state's machine record, and `is_upgrade` is the result of [`predates_saved_time`].
     pub(crate) fn open(
         log: &LogFile,
         clock: &dyn Clock,
         newest_ms: u64,
         machine: &MachineRecord,
+        is_upgrade: bool,
     ) -> io::Result<Self> {
         if clock.boot().is_none() {
             tracing::warn!(
@@ -96,8 +99,7 @@ impl ClusterTimeEstimator {
         }
         let note =
             log.meta(TIME).map(|bytes| codec::decode::<SavedClusterTime>(&bytes)).transpose();
-        // This node, or its cluster, last ran a release that does not save cluster time.
-        let is_first = newest_ms > 0 && machine.feature_level() < WALL_CLOCKS;
+        let is_first = newest_ms > 0 && is_upgrade;
         let furthest_ms = i128::from(newest_ms) - i128::from(clock.elapsed_ms());
         let mut known = ClusterTimeState {
             started_after_ms: newest_ms,
@@ -256,18 +258,48 @@ impl ClusterTimeState {
 
 /// Returns the latest timestamp among the state and the log entries that are not applied yet.
 pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms: u64) -> u64 {
-    let stamp = |(_, bytes): (u64, Arc<[u8]>)| match decode::<LogEntry>(&bytes).ok()?.payload {
-        EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry.stamp.unscaled_ms),
+    let commands = unapplied_commands(log, applied).await;
+    commands.map(|entry| entry.stamp.unscaled_ms).fold(of_state_ms, u64::max)
+}
+
+/// Returns whether this node, or its cluster, may last have run a release that does not save cluster time.
+///
+/// The log counts too: a node that is killed before its state is first synced has the feature level only there.
+pub(crate) async fn predates_saved_time(
+    log: &LogFile,
+    applied: Option<u64>,
+    machine: &MachineRecord,
+) -> bool {
+    let raises_level = |entry: EncodedEntry| match &entry.proposal.command {
+        Command::RaiseFeatureLevel(raise) => raise.level >= WALL_CLOCKS,
+        _ => false,
+    };
+    machine.feature_level() < WALL_CLOCKS
+        && !unapplied_commands(log, applied).await.any(raises_level)
+}
+
+async fn unapplied_commands(
+    log: &LogFile,
+    applied: Option<u64>,
+) -> impl Iterator<Item = EncodedEntry> {
+    let command = |(_, bytes): (u64, Arc<[u8]>)| match decode::<LogEntry>(&bytes).ok()?.payload {
+        EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry),
         _ => None,
     };
     let waiting = log.read(applied.map_or(0, |index| index + 1).., usize::MAX).await;
-    waiting.into_iter().filter_map(stamp).fold(of_state_ms, u64::max)
+    waiting.into_iter().filter_map(command)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::adapter::codec::encode;
+    use crate::adapter::types::LogId;
+    use conclave_core::ids::RequestId;
+    use conclave_core::machine::command::RaiseFeatureLevel;
+    use conclave_core::machine::entry::{Caller, Entry, Proposal};
     use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+    use openraft::vote::leader_id_std::CommittedLeaderId;
 
     const HOUR: u64 = 3_600_000;
     const WEEK: u64 = 7 * 24 * HOUR;
@@ -309,7 +341,8 @@ mod tests {
             let clock = ManualClock::default();
             clock.set_wall_ms(START_MS);
             let newest = EntryTime::at(START_MS);
-            let time = ClusterTimeEstimator::open(&log, &clock, START_MS, &upgraded()).unwrap();
+            let time =
+                ClusterTimeEstimator::open(&log, &clock, START_MS, &upgraded(), false).unwrap();
             ClusterTimeFixture { log, clock, newest, time }
         }
 
@@ -335,9 +368,14 @@ mod tests {
                         self.clock.restart();
                     }
                     let newest_ms = self.newest.unscaled_ms;
-                    self.time =
-                        ClusterTimeEstimator::open(&self.log, &self.clock, newest_ms, &upgraded())
-                            .unwrap();
+                    self.time = ClusterTimeEstimator::open(
+                        &self.log,
+                        &self.clock,
+                        newest_ms,
+                        &upgraded(),
+                        false,
+                    )
+                    .unwrap();
                     assert_eq!(self.now(), None, "no majority has answered yet");
                     self.observe(0);
                 }
@@ -396,17 +434,47 @@ mod tests {
 
     #[tokio::test]
     async fn a_release_that_noted_no_time_is_made_up_for() {
+        let now = after_a_week_with_the_level_only_in_the_log(WALL_CLOCKS - 1).await;
+        assert_eq!(now, EntryTime::at(START_MS + WEEK));
+    }
+
+    #[tokio::test]
+    async fn a_node_killed_before_its_first_sync_does_not_follow_a_clock_jump() {
+        let now = after_a_week_with_the_level_only_in_the_log(WALL_CLOCKS).await;
+        assert_eq!(now.unscaled_ms, START_MS);
+        assert!(now.is_held());
+    }
+
+    /// Returns the cluster time of a node that starts without a saved time, and whose log raises the level to `level`.
+    async fn after_a_week_with_the_level_only_in_the_log(level: u32) -> EntryTime {
         let mut trial = ClusterTimeFixture::new();
-        trial.time = ClusterTimeEstimator::open(
-            &trial.log,
-            &trial.clock,
-            START_MS,
-            &MachineRecord::default(),
-        )
-        .unwrap();
+        let proposal = Proposal {
+            caller: Caller::Cluster,
+            request: RequestId::NONE,
+            request_digest: [0; 32],
+            seen_index: None,
+            command: Command::RaiseFeatureLevel(RaiseFeatureLevel { level }),
+            proof: None,
+            source: None,
+            reason: None,
+            client_request: None,
+        };
+        let command = LogPayload::command(Entry { stamp: trial.newest, proposal });
+        let entry = LogEntry {
+            log_id: LogId::new(CommittedLeaderId { term: 1 }, 0),
+            payload: EntryPayload::Normal(command),
+        };
+        trial.log.append_synced(vec![(0, encode(&entry).into())]).await.unwrap();
+
+        let machine = MachineRecord::default();
+        let is_upgrade = predates_saved_time(&trial.log, None, &machine).await;
+        trial.time =
+            ClusterTimeEstimator::open(&trial.log, &trial.clock, START_MS, &machine, is_upgrade)
+                .unwrap();
+
         trial.clock.advance_ms(WEEK);
         trial.observe(0);
-        assert_eq!(trial.now(), Some(EntryTime::at(START_MS + WEEK)));
+        trial.now().unwrap()
     }
 
     #[tokio::test]
