@@ -9,7 +9,7 @@ use crate::core::workload::{Coverage, MARKER, MARKER_DIGITS, Step, Workload, see
 use conclave_core::audit::key_facts;
 use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
-use conclave_core::machine::command::Command;
+use conclave_core::machine::command::{Command, KeyPairPart};
 use conclave_core::restore::ledger::without_removed_registrations;
 use conclave_core::state::State;
 use conclave_core::state::key_id_of;
@@ -129,7 +129,12 @@ impl Traces {
 
             // A key's first version replaces the placeholder, which was never used and which no receipt covers.
             let is_replaced = had_placeholder && awaits_import == Some(false);
-            let erased = former.difference(&present).filter(|_| !is_replaced);
+            // Nor does a receipt cover a public key, which stays part of the pair when its private key is imported.
+            let completes_pair = matches!(
+                &step.executed,
+                Some(Command::RotateKey(import)) if import.part == Some(KeyPairPart::Private)
+            );
+            let erased = former.difference(&present).filter(|_| !is_replaced && !completes_pair);
             self.erased_at.extend(erased.map(|it| (it.clone(), index)));
         }
     }
