@@ -38,6 +38,7 @@ impl LatestAppliedState {
 pub(crate) struct AppliedState {
     read: ReadTxn,
     index: Option<u64>,
+    term: Option<u64>,
     time: EntryTime,
     held: Option<UnconfirmedClockJump>,
     has_had_keys: bool,
@@ -54,6 +55,7 @@ impl AppliedState {
         Self {
             read,
             index: meta.index(),
+            term: meta.last.map(|id| id.leader_id.term),
             time,
             held: machine.held,
             has_had_keys: machine.next_event > 0,
@@ -68,6 +70,11 @@ impl AppliedState {
         self.index
     }
 
+    /// Returns the term of the last applied entry.
+    pub(crate) fn term(&self) -> Option<u64> {
+        self.term
+    }
+
     /// Returns the cluster time of the last applied entry.
     pub(crate) fn time(&self) -> EntryTime {
         self.time
@@ -78,7 +85,7 @@ impl AppliedState {
         self.held
     }
 
-    /// Returns whether a key has ever been created in this cluster.
+    /// Returns whether this cluster may have had keys: it has had an event, as from its first unseal.
     pub(crate) fn has_had_keys(&self) -> bool {
         self.has_had_keys
     }

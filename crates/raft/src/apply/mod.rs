@@ -18,7 +18,7 @@ pub use applier::{Applier, ApplierDependencies, ApplierHandle};
 pub(crate) use backlog::ApplyBacklogCheck;
 pub use digest_history::StateDigestHistory;
 pub(crate) use digest_history::mismatch;
-pub(crate) use latest_state::AppliedStateReader;
+pub(crate) use latest_state::{AppliedState, AppliedStateReader};
 pub(crate) use pacing::pause_after;
 pub(crate) use scrub::scrub;
 pub use snapshot_transfer::SnapshotData;

@@ -22,7 +22,7 @@ use crate::restore::force_new_cluster::become_first_member;
 use crate::restore::rebuild_state::StateRebuilder;
 use crate::status::StatusReporter;
 use crate::time::clock::ClusterClock;
-use crate::time::{ClusterTimeEstimator, newest_time, predates_saved_time};
+use crate::time::{ClusterTimeEstimator, newest_time};
 use crate::transport::PeerTransport;
 use crate::validate::PeerValidator;
 use crate::write::propose::Proposer;
@@ -50,8 +50,7 @@ impl RaftNode {
         let cluster_id = become_first_member(&state, &config, &deps)?;
         let applied = read_applied(&state.read())?.last.map(|id| id.index);
         let newest_ms = newest_time(&log, applied, machine.unscaled_ms).await;
-        let is_upgrade = predates_saved_time(&log, applied, &machine).await;
-        let time = ClusterTimeEstimator::open(&log, &*deps.clock, newest_ms, &machine, is_upgrade)?;
+        let time = ClusterTimeEstimator::open(&log, &*deps.clock, newest_ms, &machine)?;
         let snapshots = SnapshotTempDir::open(deps.disk.clone())?;
         let incarnation = increment_incarnation(&log).await?;
         let parts = ApplierDependencies {

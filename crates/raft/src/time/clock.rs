@@ -1,12 +1,14 @@
 //! Reads cluster time: combines this member's estimate with its clocks and the applied state.
 
-use super::ClusterTimeEstimator;
+use super::{ClusterTimeEstimator, JumpLimit};
+use crate::apply::AppliedState;
 use crate::config::ClockRate;
 use crate::local::LocalMember;
 use conclave_core::feature_levels::WALL_CLOCKS;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::ClusterTimeReport;
+use openraft::ServerState;
 use std::sync::Arc;
 
 /// This member's view of cluster time.
@@ -16,13 +18,46 @@ pub(crate) struct ClusterClock {
 }
 
 impl ClusterClock {
-    /// Returns the cluster time used to stamp entries and evaluate deadlines, or `None` if it is not known yet.
-    ///
-    /// This is the only place where the development clock rate takes effect. The rate may change across restarts.
+    /// Returns the cluster time used to evaluate deadlines, or `None` if it is not known yet.
     pub(crate) fn now(&self) -> Option<EntryTime> {
-        let (newest, rate) = (self.local.applier.newest(), self.local.config.clock_rate.number());
+        self.time_after(&self.local.applier.newest())
+    }
+
+    /// Returns the timestamp for a new entry, or `None` if this member cannot give one yet.
+    ///
+    /// A state without keys, or of the first release, lets cluster time jump. A state that is still being replayed looks
+    /// the same, so the leader first has to apply the entries of earlier terms.
+    pub(crate) fn stamp(&self) -> Option<EntryTime> {
+        let newest = self.local.applier.newest();
+        let may_jump = !newest.has_had_keys() || newest.feature_level() < WALL_CLOCKS;
+        if may_jump && !self.leads_with(&newest) {
+            return None;
+        }
+
+        self.time_after(&newest)
+    }
+
+    /// Returns whether this member is the leader, and `state` includes every entry of earlier terms.
+    fn leads_with(&self, state: &AppliedState) -> bool {
+        let led_term = self
+            .local
+            .server(|now| (now.state == ServerState::Leader).then_some(now.vote.leader_id.term));
+        led_term.flatten().is_some_and(|term| state.term() == Some(term))
+    }
+
+    /// This is the only place where the development clock rate takes effect. The rate may change across restarts.
+    fn time_after(&self, newest: &AppliedState) -> Option<EntryTime> {
+        let limit = if !newest.has_had_keys() {
+            JumpLimit::Never
+        } else if newest.feature_level() < WALL_CLOCKS && self.leads_with(newest) {
+            JumpLimit::AfterFirstReading
+        } else {
+            JumpLimit::Always
+        };
+
+        let rate = self.local.config.clock_rate.number();
         let elapsed_ms = self.local.deps.clock.elapsed_ms();
-        let mut now = self.estimate.now(newest.time(), newest.has_had_keys(), elapsed_ms, rate)?;
+        let mut now = self.estimate.now(newest.time(), limit, elapsed_ms, rate)?;
         // The clock jump recorded by the last leader applies until this member has polled the clocks again.
         if let Some(held) = newest.held().filter(|_| self.estimate.is_old(elapsed_ms)) {
             now = now.seen_at(now.rights_ms().max(now.unscaled_ms.saturating_add(held.ahead_ms)));

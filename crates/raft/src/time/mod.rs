@@ -7,13 +7,10 @@
 pub(crate) mod clock;
 
 use crate::adapter::codec::decode;
-use crate::adapter::encoded_entry::EncodedEntry;
 use crate::adapter::types::{LogEntry, LogPayload, io_error};
 use conclave_core::codec::{self, Encodable};
-use conclave_core::feature_levels::WALL_CLOCKS;
 use conclave_core::health::alarms::CLOCK_DIFFERENCE;
 use conclave_core::limits::TIME_STEP_MS;
-use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::machine::model::{MachineRecord, UnconfirmedClockJump};
 use conclave_core::mutants::Mutant;
@@ -53,6 +50,16 @@ struct SavedClusterTime {
 
 impl Encodable for SavedClusterTime {}
 
+/// When cluster time refuses to follow a jump of the wall clocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum JumpLimit {
+    /// No key has ever depended on cluster time, and a new cluster's clocks may still need correcting.
+    Never,
+    /// The data is of the first release, which saved no time, so nothing has measured the time since its last entry.
+    AfterFirstReading,
+    Always,
+}
+
 /// A member's local estimate of cluster time.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterTimeEstimator(Mutex<ClusterTimeState>);
@@ -71,7 +78,7 @@ struct ClusterTimeState {
     asked_ms: u64,
     /// Number of consecutive polls in which the majority's clocks were far behind their earlier reading.
     doubts: u32,
-    /// Whether to accept the first clock reading without limit, after an upgrade from a release that saved no time.
+    /// Whether this member started without a saved time, and has not caught up with the wall clocks since.
     is_first: bool,
     /// Whether every voter responded to the last clock poll.
     all_answered: bool,
@@ -83,13 +90,12 @@ struct ClusterTimeState {
 
 impl ClusterTimeEstimator {
     /// Resumes from the cluster time saved in the log metadata. `newest_ms` is the latest timestamp in the log and the
-    /// state, `machine` is the state's machine record, and `is_upgrade` is the result of [`predates_saved_time`].
+    /// state, and `machine` is the state's machine record.
     pub(crate) fn open(
         log: &LogFile,
         clock: &dyn Clock,
         newest_ms: u64,
         machine: &MachineRecord,
-        is_upgrade: bool,
     ) -> io::Result<Self> {
         if clock.boot().is_none() {
             tracing::warn!(
@@ -99,7 +105,7 @@ impl ClusterTimeEstimator {
         }
         let note =
             log.meta(TIME).map(|bytes| codec::decode::<SavedClusterTime>(&bytes)).transpose();
-        let is_first = newest_ms > 0 && is_upgrade;
+        let is_first = newest_ms > 0;
         let furthest_ms = i128::from(newest_ms) - i128::from(clock.elapsed_ms());
         let mut known = ClusterTimeState {
             started_after_ms: newest_ms,
@@ -138,24 +144,23 @@ impl ClusterTimeEstimator {
     }
 
     /// Returns the current cluster time, or `None` until a majority's clocks have been polled. `newest` is the last
-    /// applied entry's time. `has_keys` is whether any key has ever depended on cluster time.
+    /// applied entry's time.
     fn now(
         &self,
         newest: EntryTime,
-        has_keys: bool,
+        limit: JumpLimit,
         elapsed_ms: u64,
         rate: u32,
     ) -> Option<EntryTime> {
         let mut known = self.known();
-        if !has_keys {
-            // Without keys, follow the wall clocks directly: a new cluster's clocks may still need correcting.
+        if limit == JumpLimit::Never {
             return Some(newest.later(known.observed(elapsed_ms)?, rate));
         }
         if known.since_ms.is_none() {
             known.latest = known.latest.max(newest);
         }
         // Add the elapsed time before merging `newest`, whose timestamp may be old or already include it.
-        let observed_ms = known.pass(elapsed_ms, rate)?;
+        let observed_ms = known.pass(limit, elapsed_ms, rate)?;
         known.latest = known.latest.max(newest);
         Some(known.latest.seen_at(observed_ms))
     }
@@ -240,66 +245,39 @@ impl ClusterTimeState {
     }
 
     /// Follows the wall clocks at up to double speed, or at normal speed if they lead by over [`TIME_STEP_MS`].
-    fn pass(&mut self, elapsed_ms: u64, rate: u32) -> Option<u64> {
+    fn pass(&mut self, limit: JumpLimit, elapsed_ms: u64, rate: u32) -> Option<u64> {
         let observed_ms = self.observed(elapsed_ms)?;
         let passed = self.since_ms.map_or(0, |since_ms| elapsed_ms.saturating_sub(since_ms));
         let explained = self.latest.unscaled_ms.saturating_add(passed);
-        let most = match observed_ms > explained.saturating_add(TIME_STEP_MS) {
-            _ if self.is_first || Mutant::OwnClock.active() => u64::MAX,
+        let is_jump = observed_ms > explained.saturating_add(TIME_STEP_MS);
+        let is_unlimited = self.is_first && limit == JumpLimit::AfterFirstReading;
+
+        let most = match is_jump {
+            _ if is_unlimited || Mutant::OwnClock.active() => u64::MAX,
             true => explained,
             false => explained.saturating_add(passed),
         };
         self.latest = self.latest.later(observed_ms.min(most), rate);
         self.since_ms = self.since_ms.max(Some(elapsed_ms));
-        self.is_first = false;
+        self.is_first &= is_jump && !is_unlimited;
         Some(observed_ms)
     }
 }
 
 /// Returns the latest timestamp among the state and the log entries that are not applied yet.
 pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms: u64) -> u64 {
-    let commands = unapplied_commands(log, applied).await;
-    commands.map(|entry| entry.stamp.unscaled_ms).fold(of_state_ms, u64::max)
-}
-
-/// Returns whether this node, or its cluster, may last have run a release that does not save cluster time.
-///
-/// The log counts too: a node that is killed before its state is first synced has the feature level only there.
-pub(crate) async fn predates_saved_time(
-    log: &LogFile,
-    applied: Option<u64>,
-    machine: &MachineRecord,
-) -> bool {
-    let raises_level = |entry: EncodedEntry| match &entry.proposal.command {
-        Command::RaiseFeatureLevel(raise) => raise.level >= WALL_CLOCKS,
-        _ => false,
-    };
-    machine.feature_level() < WALL_CLOCKS
-        && !unapplied_commands(log, applied).await.any(raises_level)
-}
-
-async fn unapplied_commands(
-    log: &LogFile,
-    applied: Option<u64>,
-) -> impl Iterator<Item = EncodedEntry> {
-    let command = |(_, bytes): (u64, Arc<[u8]>)| match decode::<LogEntry>(&bytes).ok()?.payload {
-        EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry),
+    let stamp_ms = |(_, bytes): (u64, Arc<[u8]>)| match decode::<LogEntry>(&bytes).ok()?.payload {
+        EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry.stamp.unscaled_ms),
         _ => None,
     };
     let waiting = log.read(applied.map_or(0, |index| index + 1).., usize::MAX).await;
-    waiting.into_iter().filter_map(command)
+    waiting.into_iter().filter_map(stamp_ms).fold(of_state_ms, u64::max)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::adapter::codec::encode;
-    use crate::adapter::types::LogId;
-    use conclave_core::ids::RequestId;
-    use conclave_core::machine::command::RaiseFeatureLevel;
-    use conclave_core::machine::entry::{Caller, Entry, Proposal};
     use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
-    use openraft::vote::leader_id_std::CommittedLeaderId;
 
     const HOUR: u64 = 3_600_000;
     const WEEK: u64 = 7 * 24 * HOUR;
@@ -320,11 +298,6 @@ mod tests {
     }
     use ClockTestStep::{Observe, Off, Pass, Restart, See};
 
-    /// Returns the machine record of a cluster at feature level `WALL_CLOCKS`.
-    fn upgraded() -> MachineRecord {
-        MachineRecord { feature_level: Some(WALL_CLOCKS), ..MachineRecord::default() }
-    }
-
     /// Test fixture: one member's cluster time, log and manual clock. The wall clock shows the true time.
     struct ClusterTimeFixture {
         log: LogFile,
@@ -342,7 +315,8 @@ mod tests {
             clock.set_wall_ms(START_MS);
             let newest = EntryTime::at(START_MS);
             let time =
-                ClusterTimeEstimator::open(&log, &clock, START_MS, &upgraded(), false).unwrap();
+                ClusterTimeEstimator::open(&log, &clock, START_MS, &MachineRecord::default())
+                    .unwrap();
             ClusterTimeFixture { log, clock, newest, time }
         }
 
@@ -353,7 +327,7 @@ mod tests {
         }
 
         fn now(&self) -> Option<EntryTime> {
-            self.time.now(self.newest, true, self.clock.elapsed_ms(), 1)
+            self.time.now(self.newest, JumpLimit::Always, self.clock.elapsed_ms(), 1)
         }
 
         fn step(&mut self, step: &ClockTestStep) {
@@ -372,8 +346,7 @@ mod tests {
                         &self.log,
                         &self.clock,
                         newest_ms,
-                        &upgraded(),
-                        false,
+                        &MachineRecord::default(),
                     )
                     .unwrap();
                     assert_eq!(self.now(), None, "no majority has answered yet");
@@ -434,54 +407,25 @@ mod tests {
 
     #[tokio::test]
     async fn a_release_that_noted_no_time_is_made_up_for() {
-        let now = after_a_week_with_the_level_only_in_the_log(WALL_CLOCKS - 1).await;
-        assert_eq!(now, EntryTime::at(START_MS + WEEK));
-    }
-
-    #[tokio::test]
-    async fn a_node_killed_before_its_first_sync_does_not_follow_a_clock_jump() {
-        let now = after_a_week_with_the_level_only_in_the_log(WALL_CLOCKS).await;
-        assert_eq!(now.unscaled_ms, START_MS);
-        assert!(now.is_held());
-    }
-
-    /// Returns the cluster time of a node that starts without a saved time, and whose log raises the level to `level`.
-    async fn after_a_week_with_the_level_only_in_the_log(level: u32) -> EntryTime {
-        let mut trial = ClusterTimeFixture::new();
-        let proposal = Proposal {
-            caller: Caller::Cluster,
-            request: RequestId::NONE,
-            request_digest: [0; 32],
-            seen_index: None,
-            command: Command::RaiseFeatureLevel(RaiseFeatureLevel { level }),
-            proof: None,
-            source: None,
-            reason: None,
-            client_request: None,
+        let trial = ClusterTimeFixture::new();
+        let as_leader = || {
+            let limit = JumpLimit::AfterFirstReading;
+            trial.time.now(trial.newest, limit, trial.clock.elapsed_ms(), 1).unwrap()
         };
-        let command = LogPayload::command(Entry { stamp: trial.newest, proposal });
-        let entry = LogEntry {
-            log_id: LogId::new(CommittedLeaderId { term: 1 }, 0),
-            payload: EntryPayload::Normal(command),
-        };
-        trial.log.append_synced(vec![(0, encode(&entry).into())]).await.unwrap();
 
-        let machine = MachineRecord::default();
-        let is_upgrade = predates_saved_time(&trial.log, None, &machine).await;
-        trial.time =
-            ClusterTimeEstimator::open(&trial.log, &trial.clock, START_MS, &machine, is_upgrade)
-                .unwrap();
+        trial.observe(WEEK as i64);
+        assert_eq!(trial.now().unwrap().unscaled_ms, START_MS, "a follower waits");
+        assert_eq!(as_leader(), EntryTime::at(START_MS + WEEK));
 
-        trial.clock.advance_ms(WEEK);
-        trial.observe(0);
-        trial.now().unwrap()
+        trial.observe(2 * WEEK as i64);
+        assert_eq!(as_leader().unscaled_ms, START_MS + WEEK, "only once");
     }
 
     #[tokio::test]
     async fn cluster_time_is_not_held_back_before_keys_exist() {
         let trial = ClusterTimeFixture::new();
         trial.observe(WEEK as i64);
-        let now = trial.time.now(trial.newest, false, trial.clock.elapsed_ms(), 1);
+        let now = trial.time.now(trial.newest, JumpLimit::Never, trial.clock.elapsed_ms(), 1);
         assert_eq!(now, Some(EntryTime::at(START_MS + WEEK)));
         assert!(trial.now().unwrap().is_held());
     }
@@ -502,8 +446,8 @@ mod tests {
         let time = ClusterTimeEstimator::default();
         time.known().ahead_ms = Some(1_000_000);
         let begun = EntryTime { rate: 60, ..EntryTime::at(1_000_000) };
-        let first = time.now(begun, true, 0, 60).unwrap();
-        let later = time.now(begun, true, HOUR, 60).unwrap();
+        let first = time.now(begun, JumpLimit::Always, 0, 60).unwrap();
+        let later = time.now(begun, JumpLimit::Always, HOUR, 60).unwrap();
         assert_eq!(later.at_ms - first.at_ms, 60 * HOUR);
         assert_eq!(later.unscaled_ms - first.unscaled_ms, HOUR);
     }

@@ -42,7 +42,7 @@ impl Proposer {
             return refused;
         }
         // A leader cannot propose until it knows cluster time, which needs clock readings from a majority.
-        let Some(stamp) = self.clock.now() else {
+        let Some(stamp) = self.clock.stamp() else {
             return ProposalOutcome::NotEntered;
         };
         let payload = LogPayload::command(Entry { stamp, proposal });

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod calls;
+mod clock_jumps;
 mod erasure;
 mod late_approvals;
 mod maintenance;
