@@ -75,6 +75,11 @@ recipient = "{recipient}"
         with contextlib.suppress(botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError):
             return self.s3.create_bucket(Bucket="backups")
 
+    def wait_writable(self):
+        """SeaweedFS holds back the writes of its first ten seconds, and finishes them even if their node has stopped."""
+        self.put("probe", b"probe")
+        self.put("probe", None)
+
     def set_secret(self, secret):
         path = self.site.directory / "credentials"
         path.touch(0o600)

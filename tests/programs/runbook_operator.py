@@ -59,6 +59,8 @@ class Hosts(Site):
             self.install(node)
 
     def found(self) -> None:
+        if self.bucket:
+            self.bucket.wait_writable()
         self.start(*self.sites)
         self.use(*(node for node, site in self.sites.items() if site != "w"))
         command = ["operator", "init", "--shares=5", f"--threshold={THRESHOLD}", "--shares-dir=shares"]

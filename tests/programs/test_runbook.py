@@ -199,7 +199,7 @@ def test_a_witness_with_the_newest_log_is_promoted_on_another_host(install):
 def test_a_promotion_can_be_assessed_again_after_each_step(install):
     hosts, operator, keys = install("aabb", has_bucket=True)
     keys.change()
-    catch_up(hosts, 3)
+    hosts.bucket.wait_current()
     hosts.kill(4)
     keys.change()
     hosts.destroy(1, 2)
