@@ -211,6 +211,11 @@ impl Case {
 
     /// Whether a refusal names an action that the caller lacks, and the condition if that is what is in the way.
     fn is_explained_by(&self, row: &Row, text: &str) -> bool {
+        // The response to HEAD has no body.
+        if row.line.starts_with("HEAD ") {
+            return text.is_empty();
+        }
+
         let mut missing = row.needs.iter().flatten().filter(|action| !self.holds(row, action));
         missing.any(|action| {
             let is_conditional = self.binding.has_condition && USES_WITH_CONTEXT.contains(action);

@@ -108,7 +108,10 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         RotateKeys => selected("rotate", KeyState::Enabled).await,
         Seal => ("cluster/seal".to_owned(), json!({"name": "test"})),
     };
-    Some(Request::new(path, fields))
+    let repeat_is_lookup = path == "selected-keys";
+    let mut request = Request::new(path, fields);
+    request.repeat_is_lookup = repeat_is_lookup;
+    Some(request)
 }
 
 fn bytes(base64: &Value) -> Vec<u8> {

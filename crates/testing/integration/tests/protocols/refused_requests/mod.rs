@@ -206,7 +206,9 @@ async fn step(
         let recorded = before.audited_actions(world);
         let is_named =
             |action: &String| action == operation.audit_name || !oracle::is_lookup(action);
-        if protocol.is_audited(&credential, &reply) && !recorded.iter().any(is_named) {
+        let is_lookup = is_repeat && waits && request.repeat_is_lookup;
+        if protocol.is_audited(&credential, &reply) && !is_lookup && !recorded.iter().any(is_named)
+        {
             findings.add(format!("{name} was audited as {recorded:?}"), context());
         }
         if !waits || is_repeat || world.chance(25) {

@@ -68,8 +68,9 @@ impl Snapshot {
 
     /// Returns the tables that differ from the snapshot in more than a refused request may change.
     ///
-    /// A request that `waits` for approval may open a request or add its vote to one. With `stages_key`, it may also
-    /// create the key to which its approval request refers.
+    /// A request that `waits` for approval may open a request or add its vote to one. That stores its list of keys, and
+    /// reserves the material that it imports. With `stages_key`, it may also create the key to which its approval
+    /// request refers.
     pub fn changes(&self, world: &World, waits: bool, stages_key: bool) -> BTreeSet<Table> {
         if world.node.cluster.index() == self.index {
             return BTreeSet::new();
@@ -92,6 +93,7 @@ impl Snapshot {
                 (Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds, None, Some(_)) => {
                     waits
                 }
+                (Table::BulkKeys | Table::ImportFingerprints, None, Some(_)) => waits,
                 (Table::Approvals, Some(old), Some(new)) => waits && is_vote(&old, &new),
                 (Table::Keys, Some(old), Some(new)) => key_settings(&old) == key_settings(&new),
                 (Table::Meta, Some(old), Some(new)) if key == MACHINE => {

@@ -36,11 +36,20 @@ pub struct Request {
     pub can_succeed: bool,
     pub is_slow: bool,
     pub stages_key: bool,
+    /// Whether sending it again only returns the approval request that it has opened.
+    pub repeat_is_lookup: bool,
 }
 
 impl Request {
     pub fn new(line: impl Into<String>, body: Value) -> Request {
-        Request { line: line.into(), body, can_succeed: true, is_slow: false, stages_key: false }
+        Request {
+            line: line.into(),
+            body,
+            can_succeed: true,
+            is_slow: false,
+            stages_key: false,
+            repeat_is_lookup: false,
+        }
     }
 
     /// Marks a request that needs a state which the generator does not build.
