@@ -124,7 +124,12 @@ fn growth_of(table: Table, keys: u64, site: &Site) -> Growth {
         }
         Table::Tombstones => Growth::PerRecord("Tombstone", None),
         Table::Changes => per_record(
-            "Change record in the state",
+            match site.policy {
+                ClusterPolicy::None => "Change record in the state",
+                ClusterPolicy::SignedDualControl => {
+                    "Change record in the state, under signed dual control"
+                }
+            },
             limits::AUDIT_RECORDS + limits::CHANGES_PER_SEGMENT,
         ),
         Table::ChangeSegments => per_record(
@@ -175,11 +180,16 @@ fn files(site: &Site) -> BTreeMap<&'static str, Size> {
     let changes = State(&*site.cluster.life(1).unwrap().raft.state()).machine().next_audit;
     let (short, long) =
         (Growth::LevelsOff(SHORT_RETENTION_DAYS), Growth::LevelsOff(LONG_RETENTION_DAYS));
+    let change_row = match site.policy {
+        ClusterPolicy::None => "Change record in `audit/`",
+        ClusterPolicy::SignedDualControl => "Change record in `audit/`, under signed dual control",
+    };
+
     let mut sizes: BTreeMap<_, _> = [
         ("state file", Growth::FollowsState(4)),
         ("backup", Growth::FollowsState(2)),
         ("ledger", Growth::PerRecord("Ledger, for each change", None)),
-        ("change files", Growth::PerRecord("Change record in `audit/`", None)),
+        ("change files", Growth::PerRecord(change_row, None)),
         ("use files", long),
         ("log", long),
         ("other files", short),
