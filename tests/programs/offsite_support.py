@@ -76,7 +76,7 @@ recipient = "{recipient}"
             return self.s3.create_bucket(Bucket="backups")
 
     def wait_writable(self):
-        """SeaweedFS holds back the writes of its first ten seconds, and finishes them even if their node has stopped."""
+        """SeaweedFS holds back the writes of its first ten seconds, and finishes them even after a node stops."""
         self.put("probe", b"probe")
         self.put("probe", None)
 
