@@ -133,7 +133,9 @@ fn probe(titles: &[&str]) -> Result<()> {
 
 #[test]
 fn input_just_above_a_limit_is_refused() -> Result<()> {
-    probe(&["Requests", "Names and texts", "Other APIs", "KMIP", "Files", "Rates"])
+    probe(&["Requests", "Names and texts", "Other APIs", "KMIP", "Files"])?;
+    // On another node, because the refusals above have used a part of the bursts.
+    probe(&["Rates"])
 }
 
 #[test]

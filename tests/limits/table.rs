@@ -532,10 +532,16 @@ pub const SECTIONS: &[Section] = &[
                 "Test notifications of one principal, in a burst",
                 service::TEST_NOTIFICATIONS_BURST as usize,
                 Burst(|node| {
+                    let (events, webhook) = (
+                        ["key.material_erased"],
+                        json!({"url": "https://127.0.0.1:1/", "secret": WEBHOOK_SECRET}),
+                    );
+                    // Only the first call adds it.
                     node.call(
-                        "Events/TestSubscription",
-                        json!({"name": format!("url-{}", state::URL_BYTES)}),
-                    )
+                        "Events/AddSubscription",
+                        json!({"name": "tested", "events": events, "webhook": webhook}),
+                    )?;
+                    node.call("Events/TestSubscription", json!({"name": "tested"}))
                 }),
             ),
             count(
