@@ -109,6 +109,11 @@ impl ReleaseFixture {
         Ok(ReleaseFixture { name, ..fixture? })
     }
 
+    /// The same fixture, as if its nodes had stayed stopped for this many days.
+    pub fn days_later(self, days: i64) -> ReleaseFixture {
+        ReleaseFixture { clock_s: self.clock_s + days * 86_400, ..self }
+    }
+
     /// The program under test, with its wall clock at the moment when the nodes were stopped.
     pub fn binary(&self) -> Result<BinaryUnderTest> {
         clock::binary_at(self.clock_s)

@@ -31,6 +31,20 @@ fn data_opens_after_kill_9() -> Result<()> {
     for_each(&[FixtureShutdown::Killed], |fixture| data_opens(fixture, fixture.leader % 3 + 1))
 }
 
+/// Format 1 has no record of the wall clocks, so the time for which the nodes were stopped is not held as a clock jump.
+#[test]
+fn migrated_data_runs_its_overdue_timers() -> Result<()> {
+    let fixture = ReleaseFixture::of("05cb57e", FixtureShutdown::Clean)?.days_later(5);
+    let mut unpacked = fixture.cluster()?;
+    let (cluster, nodes) = (&mut unpacked.cluster, [fixture.leader]);
+
+    migrate(cluster, fixture.leader)?;
+    start(cluster, &nodes, Unsealing::Shares)?;
+
+    let overdue = [("expiring".into(), "ExpiryReached"), ("rotating".into(), "ScheduledRotation")];
+    timers_run(cluster, &cluster.cli_for(&nodes), &overdue)
+}
+
 #[test]
 fn configuration_audit_files_bundles_and_backups_verify() -> Result<()> {
     for_each(&[FixtureShutdown::Clean, FixtureShutdown::Killed], |fixture| {
