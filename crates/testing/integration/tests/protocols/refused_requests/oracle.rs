@@ -93,7 +93,9 @@ impl Snapshot {
                 (Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds, None, Some(_)) => {
                     waits
                 }
-                (Table::BulkKeys | Table::ImportFingerprints, None, Some(_)) => waits,
+                (Table::BulkKeys | Table::ImportFingerprints, None, Some(_)) => {
+                    waits && belongs_to_open_request(&after, table, key)
+                }
                 (Table::Approvals, Some(old), Some(new)) => waits && is_vote(&old, &new),
                 (Table::Keys, Some(old), Some(new)) => key_settings(&old) == key_settings(&new),
                 (Table::Meta, Some(old), Some(new)) if key == MACHINE => {
@@ -139,6 +141,18 @@ fn staged_key(before: &MemoryRecords, after: &MemoryRecords) -> Option<KeyId> {
         .find(|id| {
             requests.iter().any(|it| it.state == ApprovalState::Open && mentions(&it.command, *id))
         })
+}
+
+/// Whether a row is the list of an open bulk request, or the fingerprint of material that an open request imports.
+fn belongs_to_open_request(records: &MemoryRecords, table: Table, key: &[u8]) -> bool {
+    let requests = State(records).approvals(None, usize::MAX);
+    let mut open = requests.iter().filter(|it| it.state == ApprovalState::Open);
+    if table == Table::BulkKeys {
+        return open.any(|it| it.bulk.is_some() && it.id.bytes() == key);
+    }
+
+    let fingerprint = &key[key.len() - 16..];
+    open.any(|it| it.command.windows(16).any(|window| window == fingerprint))
 }
 
 fn mentions(bytes: &[u8], key: KeyId) -> bool {
