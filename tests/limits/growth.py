@@ -18,6 +18,8 @@ from pathlib import Path
 LINEAR_BOUND = 13
 # A request is repeated until the nodes have used this much CPU time, which they count in hundredths of a second.
 LEAST_NODE_SECONDS = 0.5
+# In a virtual machine, the kernel's time for writing the same file varies by a factor of three.
+RUNS = 3
 CONCLAVE, DEV = str(Path(sys.argv[1]).resolve()), Path(sys.argv[2]).resolve()
 TOKEN = Path(os.environ["CONCLAVE_TOKEN_FILE"]).read_text().strip()
 
@@ -75,6 +77,17 @@ def command(line, code=0):
     return usage.ru_utime + usage.ru_stime, int(Path("peak").read_text())
 
 
+def repeated(line, output=None, code=0):
+    """Returns the least CPU seconds and the highest peak memory of several runs. The last run's `output` is kept."""
+    costs = []
+    for _ in range(RUNS):
+        if output:
+            subprocess.run(["rm", "-rf", output], check=True)
+        costs.append(command(f"{line} {output or ''}", code))
+
+    return min(seconds for seconds, _ in costs), max(kib for _, kib in costs)
+
+
 def list_keys(count):
     """Lists all keys page by page. Returns the commands' CPU seconds and their peak memory in KiB."""
     costs, cursor, listed = [], "", 0
@@ -118,15 +131,15 @@ def measure(times):
         "batch, 100 items": request(crypto + "BatchEncrypt", {"items": [{"key": "demo", **item}] * items}),
         "transit batch, 100 items": request("/v1/transit/encrypt/demo", {"batch_input": [item] * items}),
         "damaged JSON, 20 kB": request(crypto + "Encrypt", '{"key": ' + "\u201c \\" * 4_000 * times, 400),
-        "encrypt a file, 20 MB": command(f"encrypt demo plain --out {times}.enc"),
-        "decrypt it": command(f"decrypt {times}.enc --out {times}.plain"),
-        "token in a mail, 100 kB": command("--token-file mail.token random"),
-        "damaged configuration, 75 kB": command("server --config broken.toml", code=2),
+        "encrypt a file, 20 MB": repeated("encrypt demo plain --out", "encrypted"),
+        "decrypt it": repeated("decrypt encrypted --out", "decrypted"),
+        "token in a mail, 100 kB": repeated("--token-file mail.token random"),
+        "damaged configuration, 75 kB": repeated("server --config broken.toml", code=2),
         "list 3,000 keys": list_keys(3_000 * times),
-        "save their backup": command(f"--token-file olga.token operator snapshot save --out {times}.backup"),
-        "verify it": command(f"operator snapshot verify {times}.backup"),
-        "restore it": command(f"operator snapshot restore {times}.backup --data-dir {times} --ledger {node}/ledger"),
-        "verify their audit log": command(f"audit verify {node}/audit"),
+        "save their backup": repeated("--token-file olga.token operator snapshot save --out", "backup"),
+        "verify it": repeated("operator snapshot verify backup"),
+        "restore it": repeated(f"operator snapshot restore backup --ledger {node}/ledger --data-dir", "restored"),
+        "verify their audit log": repeated(f"audit verify {node}/audit"),
     }
 
 
