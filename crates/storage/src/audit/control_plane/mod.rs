@@ -5,6 +5,7 @@
 //!
 //! Start reading at [`ControlAuditFiles`]; `conclave-audit-files` defines the file format and verifies a copy.
 
+mod batch;
 mod removal;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -285,7 +286,8 @@ impl ControlAuditFiles {
             }
             (*first, *file)
         };
-        match self.read_file(first, file, from) {
+        let opened = self.disk.open(&changes_path(first), OpenMode::Existing)?;
+        match batch::read(&*opened, file.bytes, first, from) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 // The file's records can be backfilled from other members.
                 tracing::error!(%error, "an audit log file is damaged");
@@ -294,31 +296,6 @@ impl ControlAuditFiles {
             }
             read => read,
         }
-    }
-
-    fn read_file(
-        &self,
-        first: u64,
-        file: AuditFileMetadata,
-        from: u64,
-    ) -> io::Result<Vec<AuditRecord>> {
-        let bytes = self.bytes(first, change_format::HEADER_BYTES as u64..file.bytes)?;
-        let damaged = |what| {
-            let what = format!("{}: {what}", changes_path(first));
-            io::Error::new(io::ErrorKind::InvalidData, what)
-        };
-        let mut at = 0;
-        for _ in first..from {
-            at += change_format::bytes_of(&bytes[at..])
-                .ok_or_else(|| damaged(change_format::SHORT))?;
-        }
-        let (mut records, end) = (Vec::new(), (at + change_format::READ_BYTES).min(bytes.len()));
-        while at < end {
-            let (record, length) = change_format::read_checked(&bytes[at..]).map_err(damaged)?;
-            records.push(record);
-            at += length;
-        }
-        Ok(records)
     }
 
     /// Returns a lower bound for the sequence numbers of records written at or after `from_ms`.

@@ -110,6 +110,42 @@ fn a_full_file_is_followed_by_the_next() {
     assert!(all(&files) == records && all(&open(&disk)) == records);
 }
 
+/// Builds a chain of several MiB. Its records are so long that one of them crosses the end of each batch.
+fn long_records() -> Vec<AuditRecord> {
+    let mut records = chain(60);
+    let mut prev = [0; 32];
+    for record in &mut records {
+        record.action = "a".repeat(65_000 - 97 * record.seq as usize);
+        record.prev = prev;
+        prev = record.hash();
+    }
+    records
+}
+
+#[test]
+fn a_read_may_start_at_any_record_of_a_large_file() {
+    let records = long_records();
+    let files = open(&written(&records, records.len()));
+
+    for from in 0..records.len() {
+        let page = files.changes.read(from as u64).unwrap();
+        assert!(records[from..].starts_with(&page), "from {from}");
+        assert!(page.len() >= (records.len() - from).min(16), "from {from}: {}", page.len());
+    }
+}
+
+#[test]
+fn a_damaged_length_before_the_wanted_record_is_noticed() {
+    let disk = written(&long_records(), 60);
+    let files = open(&disk);
+
+    disk.tamper(&path("changes-000000000000"), |bytes| bytes[2 << 20..3 << 20].fill(0xff));
+
+    let error = files.changes.read(59).unwrap_err();
+    assert!(error.to_string().contains("ends in the middle of a record"), "{error}");
+    assert!(files.changes.read(0).unwrap().is_empty(), "the file was not set aside");
+}
+
 /// Truncating a damaged tail loses nothing, because the state machine still holds those records.
 #[test]
 fn an_end_that_was_cut_off_or_damaged_anywhere_is_cut_away() {
