@@ -60,8 +60,8 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 22] = [
 /// ineffective, the search continues with the usual seeds.
 const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 13] = [
     (Mutant::ConfirmBlindly, 5),
-    (Mutant::ClaimNeverEnds, 33),
-    (Mutant::KeepCacheOnInstall, 7),
+    (Mutant::ClaimNeverEnds, 3),
+    (Mutant::KeepCacheOnInstall, 8),
     (Mutant::StateOfAnyAge, 34),
     (Mutant::ForgetsItsWord, 13),
     (Mutant::AcceptedTwice, 23),
@@ -69,7 +69,7 @@ const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 13] = [
     (Mutant::AnyTimeCounts, 4),
     (Mutant::DigestsBelieved, 4),
     (Mutant::AnyKeysOpen, 213),
-    (Mutant::ReportsCountTwice, 24),
+    (Mutant::ReportsCountTwice, 3),
     (Mutant::RewrapsOnePage, 35),
     (Mutant::RebuildsFailedIncrement, 93),
 ];
