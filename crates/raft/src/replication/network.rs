@@ -98,13 +98,15 @@ impl RaftPeerClient {
         Ok(answer)
     }
 
-    /// Sets the highest known commit index on requests that carry a membership change, since followers accept one only
-    /// after applying the command that requested it. A restarted leader would otherwise send no commit index until a
-    /// majority had its first entry, which comes after the change.
+    /// Sets the highest known commit index on requests that have none or that carry a membership change.
+    ///
+    /// A restarted leader would otherwise send no commit index until a majority had its first entry. That majority may
+    /// depend on it: followers accept a membership change only after applying the command that requested it, and a
+    /// snapshot only if another voter knows that its last entry is committed.
     fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
         let RaftClientFactory { log, snapshots, shared, .. } = self.network.clone();
         move |mut request| {
-            if request.entries.iter().any(changes_members) {
+            if request.leader_commit.is_none() || request.entries.iter().any(changes_members) {
                 // Ignore errors: an unreadable log or state stops the node elsewhere.
                 let noted = noted_commit(&log).ok().flatten();
                 let applied = snapshots.applied().ok().flatten();
