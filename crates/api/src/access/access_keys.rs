@@ -68,7 +68,8 @@ impl AccessService {
         } else {
             let (made, record) = self.token_answer(call, done).await?;
             // The proposal of this very call may have been sent twice.
-            (answer.token, answer.replayed) = (made.token, record.id.0 != token);
+            answer.replayed = record.is_none_or(|it| it.id.0 != token);
+            answer.token = made.token;
         }
         if !answer.replayed {
             answer.access_key_id = AccessKeyId { account, token }.to_string();

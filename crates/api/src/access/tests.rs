@@ -1,4 +1,4 @@
-use crate::testing::{FakeCluster, TestCaller, reason, request_id};
+use crate::testing::{FakeCluster, HOUR, TestCaller, reason, request_id};
 use conclave_core::ports::platform::Clock;
 use conclave_proto::v1;
 use prost_types::Timestamp;
@@ -329,6 +329,30 @@ async fn a_session_works_where_it_was_begun() {
     browser.sign_out(request).await.unwrap();
     let over = browser.random(v1::RandomRequest::default()).await.unwrap_err();
     assert_eq!(reason(&over), "UNAUTHENTICATED");
+}
+
+#[tokio::test]
+async fn a_retry_succeeds_after_its_session_has_been_deleted() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let request = sign_in();
+    let id = admin.sign_in(request.clone()).await.unwrap().token.unwrap().id;
+    let revocation = v1::RevokeTokenRequest { request_id: request_id(), token_id: id.clone() };
+    let other = sign_in();
+    let other_id = admin.sign_in(other.clone()).await.unwrap().token.unwrap().id;
+    admin.revoke_token(revocation.clone()).await.unwrap();
+    let sign_out =
+        v1::SignOutRequest { request_id: request_id(), token_id: id.clone(), ..Default::default() };
+    admin.sign_out(sign_out).await.unwrap();
+    cluster.clock.advance_ms(9 * HOUR);
+    cluster.tick();
+
+    let ended = |id| Some(v1::Token { id, revoked: true, ..Default::default() });
+    let retry = admin.revoke_token(revocation).await.unwrap();
+    assert_eq!((retry.token, retry.replayed), (ended(id.clone()), true));
+    for (request, id) in [(request, id), (other, other_id)] {
+        let retry = admin.sign_in(request).await.unwrap();
+        assert_eq!((retry.token, retry.replayed, retry.secret.as_str()), (ended(id), true, ""));
+    }
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use conclave_core::machine::command::{
     Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut,
 };
 use conclave_core::machine::entry::{Caller, CredentialRef};
-use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
+use conclave_core::machine::outcome::Effect;
 use conclave_core::state::State;
 use conclave_crypto::identity::token;
 use conclave_formats::Reason;
@@ -288,7 +288,7 @@ impl AccessService {
         let hash = token::hash(issued);
         let (answer, record) = self.token_answer(call, done).await?;
         // Return the secret only if this call created the token. On a retry, the stored hash is of an earlier secret.
-        let is_this_one = record.hash == hash;
+        let is_this_one = record.is_some_and(|it| it.hash == hash);
         Ok(v1::CreateTokenAnswer {
             secret: if is_this_one { issued.encode().to_string() } else { String::new() },
             token: answer.token,
@@ -313,8 +313,7 @@ impl AccessService {
             .await?;
         if Login::is_id(token) {
             // Nothing else is stored about a login.
-            let token =
-                Some(v1::Token { id: token.to_string(), revoked: true, ..Default::default() });
+            let token = Some(ended(token));
             return Ok(v1::TokenAnswer { token, log_index: done.index, replayed: done.replayed });
         }
         Ok(self.token_answer(call, done).await?.0)
@@ -341,22 +340,28 @@ impl AccessService {
         Ok(v1::ListTokensAnswer { tokens, next_cursor })
     }
 
+    /// Builds the response to a change of a token, and returns its record unless that has been deleted since.
     pub(super) async fn token_answer(
         &self,
         call: &CallContext,
         done: AppliedMutation,
-    ) -> Result<(v1::TokenAnswer, TokenRecord), ApiError> {
+    ) -> Result<(v1::TokenAnswer, Option<TokenRecord>), ApiError> {
         let Effect::Token { token, .. } = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let state = State(&*snapshot);
-        let record = state.token(token).ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
-        let answer = v1::TokenAnswer {
-            token: Some(render::token(&state, &record)),
-            log_index: done.index,
-            replayed: done.replayed,
-        };
+
+        // A session is deleted as soon as it ends. A retry must still learn that its change took effect.
+        let record = state.token(token);
+        let shown = record.as_ref().map_or_else(|| ended(token), |it| render::token(&state, it));
+        let answer =
+            v1::TokenAnswer { token: Some(shown), log_index: done.index, replayed: done.replayed };
         Ok((answer, record))
     }
+}
+
+/// Describes a token that no longer works and has no record.
+fn ended(token: TokenId) -> v1::Token {
+    v1::Token { id: token.to_string(), revoked: true, ..Default::default() }
 }
 
 /// Returns when half of a token's lifetime remains, or `None` if no renewal can extend the token.
