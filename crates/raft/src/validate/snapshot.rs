@@ -42,8 +42,9 @@ impl Encodable for PendingSnapshotCheck {}
 impl PeerValidator {
     /// Checks a received snapshot against the other voters, since the sender could have forged it. No voter may have a
     /// different digest at its index. If any voters respond, one must know that the entry is committed (a malicious leader
-    /// could replicate it but withhold the commit). Otherwise a majority must be able to have it. A majority is not
-    /// demanded besides a witness, because this member's voters may include some that have been removed since.
+    /// could replicate it but withhold the commit), unless they and this member are a minority. Otherwise a majority must
+    /// be able to have it. A majority is not demanded besides a witness, because this member's voters may include some
+    /// that have been removed since.
     pub(crate) async fn is_known(&self, arrived: &ReceivedSnapshot, sender: u32) -> bool {
         let Some(index) = arrived.meta.last_log_id.map(|id| id.index) else { return true };
         let own = self.local.id();
@@ -72,7 +73,10 @@ impl PeerValidator {
         let is_possible = lacking * 2 < voters.len().max(1);
         // Ignore a commit index of 0, which comes from a member that has lost its own state.
         let commits = reports.iter().map(|it| it.commit_index).filter(|it| *it > 0);
-        let is_committed = commits.max().map_or(is_possible, |commit| commit >= index);
+        // The sender and the silent voters may have committed the entry alone. Nobody else could then ever confirm it.
+        let is_minority = (reports.len() + 1) * 2 < voters.len();
+        let is_committed =
+            commits.max().map_or(is_possible, |commit| commit >= index || is_minority);
         let is_known = is_committed && !reports.iter().any(differs);
         let has_members = arrived.has_its_membership || Mutant::AnyMembershipCounts.active();
         is_known && has_members || Mutant::AnyStateCounts.active()

@@ -9,6 +9,7 @@ mod durability;
 mod join_tokens;
 mod leadership_transfer;
 mod learner;
+mod minimal_quorum;
 mod operator_commands;
 mod read_index;
 mod releases;
