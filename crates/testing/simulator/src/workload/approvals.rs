@@ -125,19 +125,21 @@ impl WorkloadClient {
         }
     }
 
-    /// Confirms a clock jump of `ahead_ms` with two separate `AcceptTime` requests, and has both approved.
+    /// Confirms a clock jump of `ahead_ms` twice. The first request is approved before the second is made, because a
+    /// repeated `AcceptTime` would only join the open request.
     pub async fn accept_clock_jump(mut self, ahead_ms: u64) {
         let (admin, other) = (self.workload.admin.clone(), self.workload.people.others[0].clone());
-        for more_s in 0..2 {
-            let ahead_s = ahead_ms / 1_000 + more_s;
+        let ahead_s = ahead_ms / 1_000;
+        for _ in 0..2 {
             let accept = |node, request_id| {
                 admin.accept_time(node, v1::AcceptTimeRequest { request_id, ahead_s })
             };
             // Ignore the result: requests that await approval are listed below.
             let _ = self.send_with_retries(accept).await;
-        }
-        for id in self.find(&admin, "cluster").await {
-            self.decide(&other, &id).await;
+
+            for id in self.find(&admin, "cluster").await {
+                self.decide(&other, &id).await;
+            }
         }
     }
 
