@@ -27,7 +27,7 @@ impl SplitCluster {
     async fn begin() -> SplitCluster {
         let mut world = RaftTestCluster::new(5);
         world.log_kept = 48;
-        let members: BTreeMap<_, _> = (1..).zip(world.form().await).collect();
+        let mut members: BTreeMap<_, _> = (1..).zip(world.form().await).collect();
         let leader = (1..=5).find(|id| is_leader(&members[id])).unwrap();
         let after_leader = |step| (leader + step - 1) % 5 + 1;
         let (current, lagging) = ([1, 2].map(after_leader), [3, 4].map(after_leader));
@@ -39,7 +39,12 @@ impl SplitCluster {
         wait_until(|| purged_index(&members[&leader].disk) > MANY as u64 / 2).await;
 
         propose(&members[&leader].node, MANY).await.unwrap();
-        current.into_iter().for_each(|id| world.cut(id, true));
+        let cluster = members[&leader].node.report(None, Duration::ZERO).await.cluster_id;
+        let disks = current.map(|id| (id, world.kill(id, members.remove(&id).unwrap(), 0)));
+        for (id, disk) in disks {
+            world.cut(id, true);
+            members.insert(id, world.start(id, disk, cluster).await);
+        }
         SplitCluster { world, members, leader, current, lagging }
     }
 
@@ -103,6 +108,10 @@ async fn a_restarted_leader_sends_its_commit_index_without_a_quorum() {
     let gate = cluster.world.gate_snapshots();
     cluster.reconnect(&[first, second]);
     wait_until(|| cluster.world.snapshots() > 0).await;
+    let last = cluster.world.sent_snapshot().unwrap().head.meta.last_log_id.unwrap().index;
+    let report = cluster.members[&current].node.report(None, Duration::ZERO).await;
+    assert!((1..last).contains(&report.commit_index), "{last}: {report:?}");
+
     cluster.reconnect(&[current]);
     drop(gate);
 
