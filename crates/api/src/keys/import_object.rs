@@ -70,7 +70,12 @@ impl KeysService {
         if let Some(present) =
             self.imported_before(call, &ring, &provenance.identifier, &given).await?
         {
-            return Ok(present);
+            // An earlier attempt of this request may have been committed since the check above.
+            let first = self.mutations.replay_at(&mutation, &self.ctx.local());
+            return match first.and_then(|done| done.executed().ok()) {
+                Some(done) => self.key_answer(call, done, None).await,
+                None => Ok(present),
+            };
         }
 
         // The object's checks need only the length of the bytes.
@@ -179,4 +184,43 @@ fn provenance(request: &v1::ImportObjectRequest) -> Result<Provenance, ApiError>
         revocation_message: request.revocation.clone().unwrap_or_default().message,
         further_imports: request.further_imports.unwrap_or(0),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{FakeCluster, request_id};
+    use conclave_proto::v1;
+    use conclave_proto::v1::create_object_request::Source;
+    use futures::FutureExt;
+    use std::sync::atomic::Ordering;
+
+    #[tokio::test]
+    async fn a_retry_that_races_with_the_first_attempt_gets_its_result() {
+        let (cluster, admin, _) = FakeCluster::unsealed(2).await;
+        let source = Some(Source::Material(vec![7; 32]));
+        let request = v1::ImportObjectRequest {
+            request_id: request_id(),
+            identifier: "17".to_owned(),
+            object: Some(v1::CreateObjectRequest { source, ..Default::default() }),
+            ..Default::default()
+        };
+
+        // Let the retry pass its first read barrier, and hold it at the second.
+        let node = &cluster.nodes[1];
+        let (there, before) = (admin.at(node), node.barriers.load(Ordering::SeqCst));
+        let mut retry = Box::pin(there.import_object(request.clone()));
+        for is_open in [false, true, false] {
+            node.barriers_open.send_replace(is_open);
+            assert!(retry.as_mut().now_or_never().is_none());
+        }
+        assert_eq!(node.barriers.load(Ordering::SeqCst), before + 2);
+
+        let first = admin.import_object(request).await.unwrap();
+        admin.key("a-later-change").await;
+        node.barriers_open.send_replace(true);
+
+        let retry = retry.await.unwrap();
+        assert!(retry.replayed);
+        assert_eq!((retry.key_id, retry.log_index), (first.key_id, first.log_index));
+    }
 }

@@ -369,6 +369,8 @@ impl Replica for FakeReplica {
             if !is_open {
                 let mut open = node.barriers_open.subscribe();
                 open.wait_for(|open| *open).await.map_err(|_| Unavailable::Stopping)?;
+                // A test can block the next barrier at this point.
+                tokio::task::yield_now().await;
             }
 
             let cluster = node.cluster();

@@ -294,12 +294,21 @@ impl MutationPipeline {
         &self,
         mutation: &Mutation<'_>,
     ) -> Result<Option<AppliedMutation>, ApiError> {
+        let point = self.ctx.fresh(mutation.call).await?;
+        Ok(self.replay_at(mutation, &point))
+    }
+
+    /// Like [`Self::replay`], for a handler that has just passed a read barrier.
+    pub fn replay_at(
+        &self,
+        mutation: &Mutation<'_>,
+        point: &ViewAndTime,
+    ) -> Option<AppliedMutation> {
         let Mutation { call, asked, action, on } = *mutation;
-        let point = self.ctx.fresh(call).await?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let who = point.authorize_to_request(call, action, &state, on).ok();
-        Ok(who.and_then(|who| stored_result(&state, who.caller(), asked)?.ok()))
+        let who = point.authorize_to_request(call, action, &state, on).ok()?;
+        stored_result(&state, who.caller(), asked)?.ok()
     }
 
     fn prepared(
