@@ -231,8 +231,9 @@ impl ClusterHealth {
             point.view.seal()?.renewal.as_ref().filter(|it| !it.waits_for_custodians())?;
         let next = match renewal.next_key() {
             Some(_) => {
-                "the nodes lost the new wrapping key when they restarted; have the custodians submit the currently \
-                 valid shares to recover it: `SubmitShare`"
+                "if half of the voters other than witnesses are down, start or remove them; otherwise the nodes lost the \
+                 new wrapping key when they restarted; have the custodians submit the currently valid shares to recover \
+                 it: `SubmitShare`"
             }
             None => {
                 "unseal the cluster if it is sealed; otherwise check the nodes' logs for records that cannot be \

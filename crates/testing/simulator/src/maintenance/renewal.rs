@@ -73,7 +73,13 @@ impl RenewalDriver {
             if !self.start(planned.kind, &going).await {
                 return;
             }
-            self.complete(planned.kind).await;
+
+            let blocked = wait_until_blocked(self.cluster.clone(), &going);
+            tokio::select! {
+                biased;
+                () = self.complete(planned.kind) => {}
+                () = blocked => return,
+            }
             self.cluster.trace().tell(|| format!("{:?} is over", planned.kind));
             if planned.kind == RenewalKind::AbandonedRekey {
                 return;
@@ -232,5 +238,18 @@ impl RenewalDriver {
     async fn next_node(&mut self) -> u32 {
         sleep(Duration::from_millis(1 + self.dice.below(PAUSE_MS))).await;
         1 + self.dice.below(self.cluster.plan().nodes().into()) as u32
+    }
+}
+
+/// Returns once the faults have ended and a renewal waits for key holders that stay down. No custodian can help it.
+async fn wait_until_blocked(cluster: SimCluster, going: &RunningFlag) {
+    if !cluster.plan().blocks_key_switch() {
+        return std::future::pending().await;
+    }
+
+    going.ended().await;
+    let stage = || Some(cluster.newest_seal()?.1.renewal?.stage);
+    while !matches!(stage(), Some(RenewalPhase::Distributing(_))) {
+        sleep(STALLED).await;
     }
 }

@@ -230,6 +230,13 @@ impl SimulationPlan {
         self.voters + self.learners
     }
 
+    /// Whether half of the voters other than witnesses stay down, so that no new wrapping key may be activated.
+    pub fn blocks_key_switch(&self) -> bool {
+        let holders = (1..=self.voters).filter(|node| !self.sites.witnesses.contains(node));
+        let down = holders.clone().filter(|node| self.stay_down.contains(node));
+        2 * down.count() >= holders.count()
+    }
+
     /// Returns the number of voters needed to commit an entry.
     pub fn majority(&self) -> u32 {
         self.voters / 2 + 1
