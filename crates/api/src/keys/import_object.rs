@@ -191,8 +191,8 @@ mod tests {
     use crate::testing::{FakeCluster, request_id};
     use conclave_proto::v1;
     use conclave_proto::v1::create_object_request::Source;
-    use futures::FutureExt;
     use std::sync::atomic::Ordering;
+    use tokio::task::yield_now;
 
     #[tokio::test]
     async fn a_retry_that_races_with_the_first_attempt_gets_its_result() {
@@ -208,18 +208,26 @@ mod tests {
         // Let the retry pass its first read barrier, and hold it at the second.
         let node = &cluster.nodes[1];
         let (there, before) = (admin.at(node), node.barriers.load(Ordering::SeqCst));
-        let mut retry = Box::pin(there.import_object(request.clone()));
-        for is_open in [false, true, false] {
-            node.barriers_open.send_replace(is_open);
-            assert!(retry.as_mut().now_or_never().is_none());
-        }
-        assert_eq!(node.barriers.load(Ordering::SeqCst), before + 2);
+        let reach = async |barrier| {
+            while node.barriers.load(Ordering::SeqCst) < before + barrier {
+                yield_now().await;
+            }
+        };
+        node.barriers_open.send_replace(false);
+        let retried = request.clone();
+        let retry = tokio::spawn(async move { there.import_object(retried).await });
+        reach(1).await;
+        node.barriers_open.send_replace(true);
+        yield_now().await;
+        node.barriers_open.send_replace(false);
+        reach(2).await;
 
         let first = admin.import_object(request).await.unwrap();
+        assert!(!first.replayed);
         admin.key("a-later-change").await;
         node.barriers_open.send_replace(true);
 
-        let retry = retry.await.unwrap();
+        let retry = retry.await.unwrap().unwrap();
         assert!(retry.replayed);
         assert_eq!((retry.key_id, retry.log_index), (first.key_id, first.log_index));
     }
