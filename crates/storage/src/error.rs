@@ -1,5 +1,6 @@
 //! Why a file could not be opened or used.
 
+use crate::disk::is_full;
 use std::io;
 
 /// Recovery instructions for the operator of a node whose data is damaged. That data may be the last copy of the keys.
@@ -108,6 +109,11 @@ impl OpenError {
     /// Returns the suggested next step for the operator.
     pub fn next(&self) -> String {
         match self {
+            Self::Io { source, .. } | Self::Database { source: redb::Error::Io(source), .. }
+                if is_full(source) =>
+            {
+                "free disk space, and try again".to_owned()
+            }
             Self::Io { kind, .. } => format!(
                 "check that the path exists, is a {kind} and belongs to the user that runs the node"
             ),
@@ -145,5 +151,22 @@ impl OpenError {
     /// Returns a closure for `map_err` that wraps a redb error on a file.
     pub(crate) fn database<E: Into<redb::Error>>(file: &str) -> impl FnOnce(E) -> Self {
         move |source| Self::Database { file: file.to_owned(), source: source.into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_not_reported_as_damage_or_as_a_wrong_path() {
+        let advice = |kind: io::ErrorKind| {
+            let of_database =
+                OpenError::database("state.redb")(redb::StorageError::Io(kind.into()));
+            [OpenError::file("log", "write")(kind).next(), of_database.next()]
+        };
+
+        assert_eq!(advice(io::ErrorKind::StorageFull), ["free disk space, and try again"; 2]);
+        assert!(advice(io::ErrorKind::Other).iter().all(|it| !it.contains("disk space")));
     }
 }
