@@ -46,6 +46,12 @@ pub(super) fn round(
         active.push(inject(testbed, nemesis, recorder, dice)?);
         hold_ms = hold_ms.max(dice.random_range(hold_range_ms(nemesis)));
     }
+    if chosen.contains(&Nemesis::FullDisk) {
+        // A node that has just been added cannot create its files on a full disk.
+        let changes = active.iter().filter_map(|it| it.change.as_ref());
+        testbed.may_stop.extend(changes.filter(|it| it.verb == "add").map(|it| it.node));
+    }
+
     sleep_for(Duration::from_millis(hold_ms));
     active.shuffle(dice);
     let (mut changes, mut without_effect) = (Vec::new(), 0);
