@@ -55,8 +55,13 @@ pub(super) fn file(config: &Config) -> Option<PathBuf> {
     let mut files = std::iter::once(installed).chain(config.cluster.join_token_file.clone());
 
     // A token in place of a path counts too, so that reading it reports the mistake.
-    let is_secret = |name: &str| redact(name) != name;
-    files.find(|path| path.try_exists().unwrap_or(true) || is_secret(&path.to_string_lossy()))
+    files.find(|path| path.try_exists().unwrap_or(true) || is_secret(path))
+}
+
+/// Whether the file's name looks like a secret. Its folders do not count, since a used token's file may be missing.
+fn is_secret(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    redact(&name) != name
 }
 
 /// Returns the members that a token names.
@@ -133,6 +138,14 @@ fn remove_installed(data_dir: &Path) -> Result<(), ExitError> {
 mod tests {
     use super::*;
     use conclave_formats::token::join::Predecessor;
+
+    #[test]
+    fn a_folder_does_not_make_a_path_a_secret() {
+        let token = format!("cnclv_{}", "a".repeat(84));
+
+        assert!(is_secret(&Path::new("/etc/conclave").join(token)));
+        assert!(!is_secret(Path::new("/etc/keyJoin/conclave-production/join.token")));
+    }
 
     #[test]
     fn a_leftover_token_never_leads_a_node_away_from_its_cluster() {
