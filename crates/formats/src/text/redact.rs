@@ -1,5 +1,6 @@
 //! Removes recognisable secrets from messages. People put a secret where a path or a name belongs, and errors quote those.
 
+use base64ct::{Base64UrlUnpadded, Encoding};
 use std::borrow::Cow;
 
 /// The text that replaces a secret.
@@ -7,15 +8,17 @@ const REDACTED: &str = "[secret not shown]";
 /// The prefix of an API token, and the number of characters after it.
 const TOKEN_PREFIX: &str = "cnclv_";
 const TOKEN_CHARS: usize = 84;
-/// The prefixes of one-word secrets: API and login tokens, access keys, JWTs, webhook secrets and age identities.
-const PREFIXES: [&str; 6] = [
+/// The prefixes of one-word secrets: API and login tokens, access keys, webhook secrets and age identities.
+const PREFIXES: [&str; 5] = [
     TOKEN_PREFIX,
     crate::token::login::PREFIX,
     crate::access_key::SECRET_PREFIX,
-    "eyJ",
     "whsec_",
     "AGE-SECRET-KEY-",
 ];
+/// How a JSON object begins in base64, and how many characters are decoded to confirm that it is one.
+const JSON_PREFIX: &str = "eyJ";
+const JSON_HEAD_CHARS: usize = 16;
 /// A shorter word is a mention of a prefix, not a secret.
 const MIN_SECRET_CHARS: usize = 24;
 /// The most characters that a share's three lines span, with generous whitespace.
@@ -51,7 +54,7 @@ fn secret_length(text: &str) -> Option<usize> {
             return Some(last + 1);
         }
     }
-    if PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
+    if PREFIXES.iter().any(|prefix| text.starts_with(prefix)) || starts_with_encoded_json(text) {
         let length = run(&|c| is_base64(c) || "-_.".contains(c));
         return (length >= MIN_SECRET_CHARS).then_some(length);
     }
@@ -67,4 +70,22 @@ fn secret_length(text: &str) -> Option<usize> {
         groups.chunks(6).all(|group| group[..5].iter().all(is_symbol) && group[5] == b' ');
     let is_part = |c: &u8| c.is_ascii_alphanumeric() || b" \n\r\\".contains(c);
     is_share.then(|| text.bytes().take(SHARE_LINES_CHARS).take_while(is_part).count())
+}
+
+/// Whether `text` begins with JSON in base64, as a JWT does. The prefix alone also occurs in public keys, and in names
+/// such as `keyJoin`.
+fn starts_with_encoded_json(text: &str) -> bool {
+    if !text.starts_with(JSON_PREFIX) {
+        return false;
+    }
+
+    let head_length = text.bytes().take(JSON_HEAD_CHARS).take_while(|c| *c != b'.').count();
+    let mut buffer = [0; JSON_HEAD_CHARS];
+    let Ok(head) = Base64UrlUnpadded::decode(&text.as_bytes()[..head_length], &mut buffer) else {
+        return false;
+    };
+
+    // The head may end within a character.
+    let is_utf8 = str::from_utf8(head).err().is_none_or(|error| error.error_len().is_none());
+    is_utf8 && head.iter().all(|c| !c.is_ascii_control() || c.is_ascii_whitespace())
 }

@@ -136,6 +136,29 @@ fn secrets_in_a_message_are_replaced() {
 }
 
 #[test]
+fn the_prefix_of_a_jwt_counts_only_before_encoded_json() {
+    use base64ct::{Base64UrlUnpadded, Encoding};
+
+    let encode = |json: &str| Base64UrlUnpadded::encode_string(json.as_bytes());
+    for header in [r#"{"alg":"none"}"#, "{\"alg\":\n\t\"ES256\"}", r#"{"kid":"aéééé"}"#] {
+        let jwt = format!("{}.{}.c2ln", encode(header), encode(r#"{"sub":"mary"}"#));
+        for before in ["Bearer ", "Bearer%20", "\\n", "/run/"] {
+            assert_eq!(redact(&format!("{before}{jwt}")), format!("{before}[secret not shown]"));
+        }
+    }
+
+    for path in [
+        "/etc/keyJoin/conclave-production/join.token",
+        "/tmp/.tmpeyJh4Q/conclave-production/join.token",
+        "keyJanuary-production-cluster-2027.token",
+        "monkeyJob.conclave-production-cluster.token",
+    ] {
+        assert_eq!(redact(path), path);
+        assert!(matches!(InputText::read(path.as_ref()), Err(FileError::Io(_))), "{path}");
+    }
+}
+
+#[test]
 fn an_endless_file_and_a_secret_in_place_of_a_path_are_refused() {
     assert!(matches!(InputText::read("/dev/zero".as_ref()), Err(FileError::TooLarge)));
     let token = format!("cnclv_{}", "a".repeat(84));

@@ -144,7 +144,7 @@ mod tests {
         let token = format!("cnclv_{}", "a".repeat(84));
 
         assert!(is_secret(&Path::new("/etc/conclave").join(token)));
-        assert!(!is_secret(Path::new("/etc/keyJoin/conclave-production/join.token")));
+        assert!(!is_secret(Path::new("/etc/whsec_files/conclave-production/join.token")));
     }
 
     #[test]

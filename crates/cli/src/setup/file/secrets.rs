@@ -15,8 +15,6 @@ const MARKS: [&str; 6] = [
     // A service token of Vault.
     "HVS.CAES",
 ];
-/// How the base64 of an Ed25519 public key begins, for OpenSSH and in PEM. The rest can resemble a token by chance.
-const PUBLIC_KEY_PREFIXES: [&str; 2] = ["AAAAC3NzaC1lZDI1NTE5", "MCowBQYDK2VwAyEA"];
 
 pub(super) fn refuse(path: &Path, text: &InputText) -> Result<(), CliError> {
     let Ok(lines) = text.parse_exact(|text| {
@@ -41,11 +39,9 @@ pub(super) fn refuse(path: &Path, text: &InputText) -> Result<(), CliError> {
 fn has_secret(line: &str) -> bool {
     let line = typed(line);
     let upper_case = line.to_ascii_uppercase();
-    let is_public = |word: &str| PUBLIC_KEY_PREFIXES.iter().any(|prefix| word.contains(prefix));
-    let rest = line.split(' ').filter(|word| !is_public(word)).collect::<Vec<_>>().join(" ");
 
     MARKS.iter().any(|mark| upper_case.contains(mark))
-        || redact(&rest) != rest
+        || redact(&line) != *line
         || line.split("://").skip(1).any(starts_with_password)
 }
 
