@@ -46,10 +46,11 @@ pub(super) fn round(
         active.push(inject(testbed, nemesis, recorder, dice)?);
         hold_ms = hold_ms.max(dice.random_range(hold_range_ms(nemesis)));
     }
-    if chosen.contains(&Nemesis::FullDisk) {
+    if let Some(full) = active.iter().find(|it| it.fault.nemesis == Nemesis::FullDisk) {
         // A node that has just been added cannot create its files on a full disk.
         let changes = active.iter().filter_map(|it| it.change.as_ref());
-        testbed.may_stop.extend(changes.filter(|it| it.verb == "add").map(|it| it.node));
+        let added = changes.filter(|it| it.verb == "add").map(|it| it.node);
+        testbed.may_stop.extend(added.filter(|node| full.fault.nodes.contains(node)));
     }
 
     sleep_for(Duration::from_millis(hold_ms));
