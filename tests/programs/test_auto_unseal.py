@@ -165,6 +165,8 @@ class Tokens(Hosts):
         return f'pkcs11_module = "{SOFTHSM}"\npkcs11_pin_file = "pin-{node}"'
 
     def tool(self, node: int, *options: str) -> None:
+        """SoftHSM 2.6 can fail if two processes log in at once, so the node must not be checking its device. It does
+        so after a vote for the device in use, and while it is failing."""
         environment = self.site.environment | {"SOFTHSM2_CONF": f"softhsm-{node}.conf"}
         self.site.execute("pkcs11-tool", "--module", SOFTHSM, "--login", "--pin", PIN, *options, env=environment)
 
@@ -403,10 +405,10 @@ def test_warnings_are_no_failures_and_hide_none(site: Site) -> None:
 
 def test_tokens_that_generate_the_nonce_or_have_only_rsa(site: Site) -> None:
     hosts = MockHsm(site)
+    hosts.tool(1, *NEW_RSA_KEY)
     hosts.behave("zero-nonce")
     refused = site.run("operator", "auto-unseal", "enable", *hosts.options, *OLD_SHARES, check=False)
     assert refused.returncode == 1 and "returns none of its own" in refused.stderr
-    hosts.tool(1, *NEW_RSA_KEY)
     for mode, key, prefix in [
         ("own-nonce", "unseal key", b""),
         ("plain", "conclave", b"rsa-oaep-sha1:"),
