@@ -15,8 +15,12 @@ use crate::cluster::bucket::DELAY;
 use crate::evidence::RunEvidence;
 use crate::invariants::testing::ScriptedRun;
 use crate::invariants::{claims, join_tokens, sites, uploads, witnesses};
+use crate::maintenance::renewal::RenewalDriver;
 use crate::maintenance::restore::{self, RestoreSource};
-use crate::plan::{BucketFault, OffsitePlan, RequestFailure, SimulationPlan, SitePlan, UploadStep};
+use crate::net::RunningFlag;
+use crate::plan::{
+    BucketFault, OffsitePlan, RenewalKind, RequestFailure, SimulationPlan, SitePlan, UploadStep,
+};
 use crate::recorder::HistoryRecorder;
 use crate::run::seeded_runtime;
 use crate::workload::{Workload, custodians};
@@ -30,6 +34,35 @@ fn two_sites_serve_without_each_other_only_with_a_witness() {
         let served = evidence.sites.outages.iter().map(|outage| outage.has_served);
         assert_eq!(Vec::from_iter(served), expected, "{layout}");
     }
+}
+
+#[test]
+fn a_new_wrapping_key_waits_for_a_lost_site_although_the_witness_gives_a_quorum() {
+    const KIND: RenewalKind = RenewalKind::RotateWrappingKey;
+    let (lost, patience) = ([3, 4], Duration::from_secs(90));
+
+    seeded_runtime(1).block_on(async {
+        let (probes, admin) = start_with_token(&with_sites("aabbw")).await;
+        let (cluster, custodians) = (probes.cluster.clone(), probes.custodians.clone());
+        let generation = || cluster.newest_seal().unwrap().1.wrapping_generation();
+        let mut driver = RenewalDriver::new(&cluster, custodians, &admin, SeededRng::new(4));
+
+        lost.iter().for_each(|node| cluster.kill(*node));
+        assert!(driver.start(KIND, &RunningFlag::new()).await);
+        assert!(timeout(patience, driver.complete(KIND)).await.is_err());
+        assert_eq!(generation(), 1);
+
+        let alarms = probes.status().await.unwrap().alarms;
+        let stuck = alarms.iter().find(|alarm| alarm.kind == "renewal_stuck").unwrap();
+        assert!(stuck.next.contains("are down, start or remove them"), "{stuck:?}");
+
+        for node in lost {
+            cluster.start(node).await;
+        }
+        timeout(patience, driver.complete(KIND)).await.unwrap();
+        assert_eq!(generation(), 2);
+        probes.evidence();
+    });
 }
 
 #[test]
@@ -200,6 +233,11 @@ fn probe(plan: &SimulationPlan) -> RunEvidence {
 }
 
 async fn start(plan: &SimulationPlan) -> SiteProbes {
+    start_with_token(plan).await.0
+}
+
+/// Also returns the Administrator's token.
+async fn start_with_token(plan: &SimulationPlan) -> (SiteProbes, String) {
     let cluster = SimCluster::new(plan, Trace::new(false));
     let recorder = HistoryRecorder::new(cluster.trace().clone());
     cluster.form().await;
@@ -210,7 +248,7 @@ async fn start(plan: &SimulationPlan) -> SiteProbes {
 
     let workload = Workload::prepare(&cluster, &recorder, &secrets.admin, SeededRng::new(2)).await;
     workload.client(0, SeededRng::new(3)).prefer_site().await;
-    SiteProbes::new(workload.operator(), custodians)
+    (SiteProbes::new(workload.operator(), custodians), secrets.admin)
 }
 
 impl SiteProbes {
