@@ -293,6 +293,13 @@ def test_members_of_the_previous_release_are_not_taken_for_lost(install):
     hosts, operator, keys = install("abc", programs=dict.fromkeys((1, 2, 3), str(PREVIOUS)))
     hosts.programs[1] = CONCLAVE
     check_whole(hosts, operator, keys)
+
+    # Without their leader, the others are still holding an election when they are asked.
+    def leads():
+        hosts.run("--token-file=olga.token", "operator", "members", "transfer-leader", 1, check=False)
+        return hosts.json("status", check=False)["cluster"]["leader"] == 1
+
+    wait("node 1 leads", leads)
     hosts.kill(1)
     recover(operator, 1, "nodes down")
     assert operator.assess(1).situation in ("healthy", "sealed")

@@ -18,7 +18,7 @@ use crate::transport::messages::{
     InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome,
     SnapshotHeaderFrame,
 };
-use crate::transport::survey::MemberSurvey;
+use crate::transport::survey::{MemberSurvey, QUORUM_WAIT};
 use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection, rejection};
 use crate::validate::PeerValidator;
 use crate::validate::snapshot::UNKNOWN_STATE;
@@ -44,9 +44,6 @@ const FORWARDED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum time that a status report request waits for the requested index to be applied.
 const MAX_REPORT_WAIT: Duration = Duration::from_secs(60);
-
-/// How long a survey waits for a quorum: long enough for an election with the default timing.
-const SURVEY_BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum responses per append stream that may be queued for sending.
 const MAX_QUEUED_RESPONSES: usize = 64;
@@ -258,7 +255,7 @@ impl PeerRequestHandler {
 
     async fn survey(&self) -> Box<MemberSurvey> {
         let local = &self.local;
-        let has_quorum = self.reads.wait(SURVEY_BARRIER_TIMEOUT).await.is_ok();
+        let has_quorum = self.reads.wait(QUORUM_WAIT).await.is_ok();
         let log = LogSummary::of(&local.state, &local.log).await.ok();
 
         Box::new(MemberSurvey {

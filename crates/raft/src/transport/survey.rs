@@ -10,7 +10,11 @@ use conclave_core::restore::origin::ClusterOrigin;
 use conclave_core::state::State;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
+use std::time::Duration;
 use uuid::Uuid;
+
+/// How long a survey waits for a quorum: long enough for an election with the default timing.
+pub const QUORUM_WAIT: Duration = Duration::from_secs(3);
 
 /// The condition of one member.
 #[derive(Clone, Debug, Default, Encode, Decode)]

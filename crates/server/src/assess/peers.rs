@@ -6,6 +6,7 @@ use conclave_config::Config;
 use conclave_core::membership::Member;
 use conclave_node::NodeTls;
 use conclave_node::process::clock_and_entropy::SystemClock;
+use conclave_raft::transport::survey::QUORUM_WAIT;
 use conclave_raft::transport::{PeerTarget, grpc};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +29,11 @@ pub(super) async fn survey(
     })?;
     known.extend(members_behind_join(config).await);
 
+    let ask = |id: u32, address: &Address| {
+        let target = PeerTarget { node_id: id, member: None, address: address.peer.clone() };
+        grpc::survey(target, tls.clone(), config.cluster.name.clone(), config.node.id)
+    };
+
     let mut tried = BTreeSet::new();
     let mut responses = BTreeMap::new();
     while !known.is_empty() {
@@ -36,11 +42,7 @@ pub(super) async fn survey(
                 && tried.len() < MAX_ADDRESSES
                 && tried.insert((*id, address.peer.clone()))
         });
-        let requests = known.iter().map(|(id, address)| {
-            let target = PeerTarget { node_id: *id, member: None, address: address.peer.clone() };
-            grpc::survey(target, tls.clone(), config.cluster.name.clone(), config.node.id)
-        });
-        let results = join_all(requests).await;
+        let results = join_all(known.iter().map(|(id, address)| ask(*id, address))).await;
 
         for ((id, address), result) in std::mem::take(&mut known).into_iter().zip(results) {
             match result {
@@ -56,6 +58,18 @@ pub(super) async fn survey(
                     facts.addresses.entry(id).or_insert(address);
                     facts.silent.entry(id).or_insert(error.to_string());
                 }
+            }
+        }
+    }
+
+    // Release 0.2.0 responds without waiting for a quorum, so an election would look like the loss of one.
+    let may_be_electing =
+        responses.values().all(|survey| survey.member.is_none() && !survey.is_leader);
+    if may_be_electing && !responses.is_empty() {
+        tokio::time::sleep(QUORUM_WAIT).await;
+        for (id, survey) in &mut responses {
+            if let Ok(later) = ask(*id, &facts.addresses[id]).await {
+                *survey = later;
             }
         }
     }
