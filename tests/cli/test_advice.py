@@ -152,7 +152,7 @@ def test_suggested_commands_override_the_instance_of_the_environment(kms: Site) 
 def test_a_denial_says_that_a_role_in_the_instance_is_not_enough(kms: Site) -> None:
     kms.principal("tenant", "instance:shop", "Auditor", "Manager")
 
-    for command in ("audit list --instance shop", "role list --instance shop"):
+    for command in ("audit export --out records", "issuer list"):
         assert "such a role on the whole cluster" in run_as(kms, "tenant", command).stderr
 
 

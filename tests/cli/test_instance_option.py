@@ -53,7 +53,7 @@ def test_a_new_principal_gets_its_roles_in_the_instance(site):
     run(site, "--instance shop principal create nora --role Reader")
     assert scopes(site, "principal:nora") == {"instance:shop"}
 
-    refused = run(site, "--instance shop principal create boss --role administrator", check=False)
+    refused = run(site, "--instance shop principal create boss --role operator", check=False)
     assert refused.returncode == 2 and "whole cluster" in refused.stderr
 
 

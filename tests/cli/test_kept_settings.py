@@ -12,6 +12,7 @@ from operator_support import Script, seconds
 from test_global_options import read_table
 
 APPROVERS = ("m1", "m2", "m3", "m4")
+PRINCIPALS = "conclave://test/principal"
 # The program computes these fields from the settings, or from the time.
 DERIVED = re.compile(r"(^|\.)(id|log_index|revision|next_at|preset|jwks_path|usable|backup|newest|\w+ed_at)(\.|$)")
 
@@ -114,14 +115,26 @@ WALKS = [
         {
             "--keys": ("instance.quota.keys", "100", "200"),
             "--calls-per-second": ("instance.quota.calls_per_second", "500", "600"),
+            "--login-prefix": ("instance.login_prefixes", *(f"{PRINCIPALS}/{name}-" for name in ("shop", "till"))),
             **periods("instance"),
             **{
                 option: (f"instance.deletion_policy.{name}", *values)
                 for option, (name, *values) in INSTANCE_RULES.items()
             },
         },
-        # A preset is a value for the whole policy.
-        no_settings={"--preset"},
+        # A preset is a value for the whole policy, and a lead is a principal of its own.
+        no_settings={"--preset", "--lead", "--lead-principal", "--remove-login-prefix", "--ring"},
+    ),
+    Walk(
+        "instance update",
+        "shop --ring default",
+        "key-ring list --instance shop",
+        {
+            "--algorithm": ("rings.0.defaults.algorithm", "aes-256-gcm-siv"),
+            "--rotate-every": ("rings.0.defaults.rotate_every_s", "30d", "60d"),
+            "--max-cache-age": ("rings.0.defaults.max_cache_age_s", "5m", "10m"),
+            "--message-format": ("rings.0.defaults.message_format", "2"),
+        },
     ),
     Walk(
         "principal update",
@@ -189,6 +202,20 @@ WALKS = [
         # A preset is a list of operations, no test has a security key to approve with, and --unsigned undoes --signed.
         no_settings={"--preset", "--existing-keys", "--replace", "--security-keys", "--unsigned"},
     ),
+    Walk(
+        "policy set",
+        "instance:team",
+        "policy list instance:team",
+        {"--exclusive": ("policies.0.exclusive", ""), "--ttl": ("policies.0.ttl_s", "3d", "2d")},
+        first="--operations DeleteKey --approvers 2",
+    ),
+    Walk(
+        "policy set",
+        "key:granting",
+        "policy list key:granting",
+        {"--grant-uses": ("policies.0.grant.uses", "8", "7"), "--grant-for": ("policies.0.grant.for_s", "8m", "7m")},
+        first="--operations Sign --grant-uses 9 --grant-for 9m",
+    ),
 ]
 # Each has one setting beside what identifies the record, and a test of its own below or in `test_login.py`.
 RENEWALS = {"token renew", "pki issue", "login"}
@@ -233,9 +260,10 @@ def kms(shared_site):
     kms = Script(shared_site)
     kms.person("olga", "Operator")
 
+    kms.run("instance create team")
     for name in APPROVERS:
         shared_site.execute("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", name)
-        roles = "--role Manager@cluster --role Writer@cluster --group approvers"
+        roles = "--role Manager@cluster --role Writer@cluster --role Manager@instance:team --group approvers"
         kms.run(f"principal create {name} {roles} --token-out {name}.token --signing-key {name}.pub")
 
     for line in (
@@ -243,6 +271,7 @@ def kms(shared_site):
         *("instance create shop", "instance create guarded", "instance create forgetful --history drop"),
         *("key create rotated --exportable --label x=1 --label y=1", "key rotate rotated", "key rotate rotated"),
         *("key create cached", "key create registered", "key create idp --algorithm ed25519"),
+        "key create granting --algorithm ed25519",
     ):
         kms.run(line)
     shared_site.execute("openssl", "genrsa", "-out", "rsa.pem", "2048")

@@ -75,7 +75,7 @@ def test_a_grant_does_not_end_in_the_past(kms):
     "line",
     [
         "audit export --out records --instance shop",
-        "notify add team --email keys@example.org --instance shop",
+        "principal suspend mary --instance shop",
         "token create mary --token-out narrow.token --instance shop",
         "role bind Reader --group wide --scope cluster --instance shop",
         "key disable default/orders --instance shop",

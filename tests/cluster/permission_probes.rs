@@ -349,6 +349,9 @@ rules! { |client, world|
     CreateKeyRing => client.create_key_ring(v1::KeyRingRequest {
         name: "till".into(), ..Default::default()
     });
+    SetKeyRingDefaults => client.set_key_ring_defaults(v1::SetKeyRingDefaultsRequest {
+        ring: "default".into(), ..Default::default()
+    });
     ListKeyRings => client.list_key_rings();
     DeleteKeyRing => client.delete_key_ring(v1::DeleteKeyRingRequest {
         ring: "till".into(), ..Default::default()
@@ -366,6 +369,9 @@ rules! { |client, world|
     });
     OnboardPrincipal => client.onboard_principal(v1::OnboardPrincipalRequest {
         name: "newcomer".into(), ..Default::default()
+    });
+    OnboardTeam => client.onboard_team(v1::OnboardTeamRequest {
+        instance: "default".into(), ..Default::default()
     });
     GetPrincipal => client.get_principal("spare");
     ListPrincipals => client.list_principals(v1::ListPrincipalsRequest::default());
@@ -571,6 +577,7 @@ rules! { |client, world|
     ListAudit => client.list_audit(v1::ListAuditRequest::default());
     ReadAudit => client.read_audit(v1::ReadAuditRequest::default());
     ReadReportData => client.read_report_data(v1::ReadReportDataRequest::default());
+    GetInstanceReport => client.get_instance_report(v1::GetInstanceReportRequest::default());
     AddSubscription => client.add_subscription(subscription("keys"));
     ListSubscriptions => client.list_subscriptions();
     RemoveSubscription => async {

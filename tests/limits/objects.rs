@@ -203,6 +203,52 @@ pub const SECTION: Section = Section {
             }),
         ),
         count(
+            "Services per instance, including disabled ones",
+            state::SERVICES_PER_INSTANCE,
+            Count(|node, n| {
+                node.before_first(n, "Instances/CreateInstance", json!({"name": "busy"}))?
+                    .call("Access/CreatePrincipal", json!({"name": format!("busy/app-{n}")}))
+            }),
+        ),
+        count(
+            "Valid tokens and access keys per service",
+            state::TOKENS_PER_SERVICE,
+            Count(|node, n| {
+                node.before_first(n, "Access/CreatePrincipal", json!({"name": "default/app"}))?
+                    .call("Access/CreateToken", json!({"principal": "default/app"}))
+            }),
+        ),
+        count(
+            "Login prefixes per instance",
+            state::LOGIN_PREFIXES,
+            Count(|node, n| {
+                let prefixes = [format!("conclave://test/principal/team-{n}-")];
+                node.call(
+                    "Access/OnboardTeam",
+                    json!({"instance": "default", "addLoginPrefixes": prefixes}),
+                )
+            }),
+        ),
+        count(
+            "Leads that one `instance update` adds",
+            state::PEOPLE_PER_ONBOARDING,
+            Size(|node, n| {
+                let people: Vec<_> =
+                    (0..n).map(|at| json!({"name": format!("lead-{at}")})).collect();
+                node.call("Access/OnboardTeam", json!({"instance": "default", "people": people}))
+            }),
+        ),
+        count(
+            "Signatures that one approval permits",
+            *state::GRANT_USES.end() as usize,
+            Size(|node, n| {
+                let key = format!("granting-{n}");
+                node.must("Keys/CreateKey", json!({"alias": key, "algorithm": "ed25519"}))?;
+                let policy = json!({"scope": format!("key:{key}"), "actions": ["Sign"], "grantUses": n, "grantForS": 60});
+                node.call("Approvals/SetApprovalPolicy", policy)
+            }),
+        ),
+        count(
             "Groups per principal",
             state::GROUPS_PER_PRINCIPAL,
             Count(|node, n| {
@@ -237,6 +283,14 @@ pub const SECTION: Section = Section {
             state::SUBSCRIPTIONS_PER_PRINCIPAL,
             Count(|node, n| {
                 node.call("Events/AddSubscription", json!({"name": format!("hook-{n}"), "events": ["key.material_erased"], "webhook": {"url": "https://127.0.0.1:1/", "secret": WEBHOOK_SECRET}}))
+            }),
+        ),
+        count(
+            "Subscriptions per team",
+            state::SUBSCRIPTIONS_PER_INSTANCE,
+            Count(|node, n| {
+                let webhook = json!({"url": "https://127.0.0.1:1/", "chat": true});
+                node.call("Events/AddSubscription", json!({"name": format!("chat-{n}"), "instance": "default", "events": ["key.material_erased"], "webhook": webhook}))
             }),
         ),
         count(

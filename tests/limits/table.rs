@@ -121,6 +121,11 @@ pub const SECTIONS: &[Section] = &[
                     )
                 }),
             ),
+            size(
+                "Report that the Auditor of an instance gets, as JSON",
+                MAX_INSTANCE_REPORT,
+                Probe::OutOfReach,
+            ),
             count(
                 "Items in one page of a list response",
                 service::LIST_MAX as usize,

@@ -80,6 +80,8 @@ pub const WARNINGS_PER_TICK: usize = 64;
 pub const KEYS_PLANNED_PER_TICK: usize = 256;
 /// Maximum subscriptions per principal: one for each application that it maintains.
 pub const SUBSCRIPTIONS_PER_PRINCIPAL: usize = 10;
+/// Maximum subscriptions that belong to one instance.
+pub const SUBSCRIPTIONS_PER_INSTANCE: usize = 20;
 /// Maximum subscriptions per cluster. Applies only below [`crate::feature_levels::TENANT_BOUNDS`].
 pub const SUBSCRIPTIONS: usize = 1_000;
 /// Maximum size of a mail address in bytes, as limited by SMTP.
@@ -153,6 +155,20 @@ pub const GROUPS_PER_POLICY: usize = 4;
 pub const SEAL_COOLDOWN_MS: u64 = 10 * 60 * 1_000;
 /// Maximum live (unrevoked, unexpired) tokens per principal. This stops a script that creates tokens in a loop.
 pub const TOKENS_PER_PRINCIPAL: usize = 1_000;
+/// Maximum valid tokens per service. Every node keeps all tokens in memory, and a team issues these by itself.
+pub const TOKENS_PER_SERVICE: usize = 100;
+/// Maximum services per instance, including disabled ones.
+pub const SERVICES_PER_INSTANCE: usize = 500;
+/// Maximum login prefixes per instance.
+pub const LOGIN_PREFIXES: usize = 16;
+/// Maximum people that one command adds to a team.
+pub const PEOPLE_PER_ONBOARDING: usize = 8;
+/// Maximum time for which a person can request a role for themselves.
+pub const OWN_ROLE_MS: u64 = DAY_MS;
+/// The numbers of signatures that one approval can permit.
+pub const GRANT_USES: std::ops::RangeInclusive<u32> = 1..=1_000;
+/// The times for which one approval can permit several signatures.
+pub const GRANT_LIFE_MS: std::ops::RangeInclusive<u64> = 1_000..=HOUR_MS;
 /// Maximum non-token credentials per principal: a certificate, a signing key and a login for each device.
 pub const CREDENTIALS_PER_PRINCIPAL: usize = 32;
 /// Maximum role bindings of one onboarding, so that an approver can still read its description.

@@ -25,12 +25,19 @@ func (s AccessService) OnboardPrincipal(ctx context.Context, request *conclavev1
 	return invoke[conclavev1.PrincipalAnswer](ctx, s.caller, "Access/OnboardPrincipal", transport.Change, orEmpty(request))
 }
 
+// Onboards the people of a team, and changes the login prefixes of its instance. All parts take effect or none does,
+// and one approval request covers them. The caller needs `ManagePrincipals` on the cluster. Requires feature level 16.
+func (s AccessService) OnboardTeam(ctx context.Context, request *conclavev1.OnboardTeamRequest) (*conclavev1.OnboardTeamAnswer, error) {
+	return invoke[conclavev1.OnboardTeamAnswer](ctx, s.caller, "Access/OnboardTeam", transport.Change, orEmpty(request))
+}
+
 // Returns a principal with its groups and credentials. Clients send it at any feature level.
 func (s AccessService) GetPrincipal(ctx context.Context, request *conclavev1.GetPrincipalRequest) (*conclavev1.PrincipalAnswer, error) {
 	return invoke[conclavev1.PrincipalAnswer](ctx, s.caller, "Access/GetPrincipal", transport.Read, orEmpty(request))
 }
 
-// Lists all principals, including disabled ones. Clients send it at any feature level.
+// Lists the principals, including disabled ones. With `ListAccess` only on instances, the caller gets their services.
+// Clients send it at any feature level.
 func (s AccessService) ListPrincipals(ctx context.Context, request *conclavev1.ListPrincipalsRequest) (*conclavev1.ListPrincipalsAnswer, error) {
 	return invoke[conclavev1.ListPrincipalsAnswer](ctx, s.caller, "Access/ListPrincipals", transport.Read, orEmpty(request))
 }
@@ -658,6 +665,11 @@ func (s InstancesService) CreateKeyRing(ctx context.Context, request *conclavev1
 	return invoke[conclavev1.KeyRingAnswer](ctx, s.caller, "Instances/CreateKeyRing", transport.Change, orEmpty(request))
 }
 
+// Changes the settings that new keys get from a key ring. Existing keys keep theirs. Requires feature level 16.
+func (s InstancesService) SetKeyRingDefaults(ctx context.Context, request *conclavev1.SetKeyRingDefaultsRequest) (*conclavev1.KeyRingAnswer, error) {
+	return invoke[conclavev1.KeyRingAnswer](ctx, s.caller, "Instances/SetKeyRingDefaults", transport.Change, orEmpty(request))
+}
+
 // Lists the key rings of the call's instance that the caller may read.
 func (s InstancesService) ListKeyRings(ctx context.Context, request *conclavev1.ListKeyRingsRequest) (*conclavev1.ListKeyRingsAnswer, error) {
 	return invoke[conclavev1.ListKeyRingsAnswer](ctx, s.caller, "Instances/ListKeyRings", transport.Read, orEmpty(request))
@@ -1238,7 +1250,7 @@ func (s ApprovalsService) WithdrawApproval(ctx context.Context, request *conclav
 }
 
 // Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use
-// records cover the data-plane calls on each node.
+// records cover the data-plane calls on each node. A caller with `ReadAudit` only on an instance finds only its records.
 type AuditService struct{ caller transport.Caller }
 
 // Searches the audit log, newest records first. The responding node also collects the records of the other nodes.
@@ -1257,6 +1269,12 @@ func (s AuditService) ReadReportData(ctx context.Context, request *conclavev1.Re
 	return invoke[conclavev1.ReadReportDataAnswer](ctx, s.caller, "Audit/ReadReportData", transport.Read, orEmpty(request))
 }
 
+// Computes the report of the call's instance on the node, for a caller who has `ReadAudit` only there and so cannot read the
+// whole log. The call can take seconds. Requires feature level 16.
+func (s AuditService) GetInstanceReport(ctx context.Context, request *conclavev1.GetInstanceReportRequest) (*conclavev1.GetInstanceReportAnswer, error) {
+	return invoke[conclavev1.GetInstanceReportAnswer](ctx, s.caller, "Audit/GetInstanceReport", transport.Read, orEmpty(request))
+}
+
 // Manages subscriptions to event notifications. A subscription delivers only events that its owner may see. A
 // principal with an email address needs no subscription: it receives email about all events that concern it.
 type EventsService struct{ caller transport.Caller }
@@ -1266,7 +1284,7 @@ func (s EventsService) AddSubscription(ctx context.Context, request *conclavev1.
 	return invoke[conclavev1.SubscriptionAnswer](ctx, s.caller, "Events/AddSubscription", transport.Change, orEmpty(request))
 }
 
-// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
+// Lists the subscriptions of the caller and its teams, or all if the caller may manage principals on the cluster.
 func (s EventsService) ListSubscriptions(ctx context.Context, request *conclavev1.ListSubscriptionsRequest) (*conclavev1.ListSubscriptionsAnswer, error) {
 	return invoke[conclavev1.ListSubscriptionsAnswer](ctx, s.caller, "Events/ListSubscriptions", transport.Read, orEmpty(request))
 }
@@ -1278,7 +1296,7 @@ func (s EventsService) ListSubscriptionsAll(ctx context.Context, request *concla
 	})
 }
 
-// Removes one of the caller's subscriptions. A caller with the action `ManagePrincipals` can remove any subscription.
+// Removes one of the subscriptions that `ListSubscriptions` shows to the caller.
 func (s EventsService) RemoveSubscription(ctx context.Context, request *conclavev1.RemoveSubscriptionRequest) (*conclavev1.SubscriptionAnswer, error) {
 	return invoke[conclavev1.SubscriptionAnswer](ctx, s.caller, "Events/RemoveSubscription", transport.Change, orEmpty(request))
 }

@@ -38,6 +38,9 @@ type Principal struct {
 
 	// True if the principal is suspended, so that its roles count only for approvals.
 	Suspended bool `json:"suspended,omitzero"`
+
+	// Name of the instance to which the principal belongs, if it is a service.
+	Instance string `json:"instance,omitzero"`
 }
 
 func (m Principal) Format(f fmt.State, _ rune) {
@@ -140,7 +143,8 @@ type CreatePrincipalRequest struct {
 	// generates one if this field is empty.
 	RequestID string `json:"requestId,omitzero"`
 
-	// Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`.
+	// Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`. `INSTANCE/NAME` creates a service that belongs to
+	// that instance. The Administrator of an instance creates only services, and can omit the instance.
 	Name string `json:"name,omitzero"`
 
 	// Optional SAN URI of the client certificates that authenticate as this principal.
@@ -245,6 +249,49 @@ func (m PinDetails) Format(f fmt.State, _ rune) {
 }
 
 func (m PinDetails) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type OnboardTeamRequest struct {
+	// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+	// generates one if this field is empty.
+	RequestID string `json:"requestId,omitzero"`
+
+	// ID or name of the team's instance.
+	Instance string `json:"instance,omitzero"`
+
+	// Up to 8 people, with their credentials and roles. Their request IDs are ignored.
+	People []*OnboardPrincipalRequest `json:"people,omitempty"`
+
+	// The team may link every login that starts with one of these to its services. `ISSUER:START` must end in `:` or `/`, and
+	// `conclave://CLUSTER/principal/START` in `.`, `-` or `_`.
+	AddLoginPrefixes []string `json:"addLoginPrefixes,omitempty"`
+
+	// Login prefixes to take away. The services lose the logins under them.
+	RemoveLoginPrefixes []string `json:"removeLoginPrefixes,omitempty"`
+}
+
+func (m OnboardTeamRequest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m OnboardTeamRequest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type OnboardTeamAnswer struct {
+	// Log index of the change.
+	LogIndex uint64 `json:"logIndex,omitzero"`
+
+	// True if this is the stored response to an earlier request with the same request ID.
+	Replayed bool `json:"replayed,omitzero"`
+}
+
+func (m OnboardTeamAnswer) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m OnboardTeamAnswer) LogValue() slog.Value {
 	return wire.LogValue(m)
 }
 
@@ -1179,7 +1226,7 @@ type BindRoleRequest struct {
 
 	// `cluster`, `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and aliases are resolved
 	// in the instance that the metadata `x-conclave-instance` selects, which is also the default scope. Without it, the
-	// scope is required if the cluster has several instances. Administrator and Operator default to `cluster`.
+	// scope is required if the cluster has several instances. Operator, and an Administrator without that metadata, default to `cluster`.
 	Scope string `json:"scope,omitzero"`
 
 	// Optional expiry time of the binding.
@@ -2695,8 +2742,8 @@ type CreateKeyRequest struct {
 	// Optional name of the key: 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID.
 	Alias string `json:"alias,omitzero"`
 
-	// Optional. Default: "aes-256-gcm-siv". "secret" creates 32 random bytes that Conclave stores but does not encrypt
-	// with; a secret is always exportable. Others include "ed25519", "ecdsa-p256", "rsa-2048", "ml-dsa-65" and
+	// Optional. Default: that of the key ring, or else "aes-256-gcm-siv". "secret" creates 32 random bytes that Conclave
+	// stores but does not encrypt with; a secret is always exportable. Others include "ed25519", "ecdsa-p256", "rsa-2048", "ml-dsa-65" and
 	// "hmac-sha256"; the error for an unknown name lists all.
 	Algorithm string `json:"algorithm,omitzero"`
 
@@ -4457,6 +4504,9 @@ type Instance struct {
 
 	// What to know about the KMIP objects of the instance before closing it, if it has any. Only `GetInstance` sets it.
 	ClosingWarning string `json:"closingWarning,omitzero"`
+
+	// The starts of the logins that the instance's team may link to its services.
+	LoginPrefixes []string `json:"loginPrefixes,omitempty"`
 }
 
 func (m Instance) Format(f fmt.State, _ rune) {
@@ -4818,6 +4868,49 @@ func (m DeletedAnswer) LogValue() slog.Value {
 	return wire.LogValue(m)
 }
 
+// The settings that a new key gets from its key ring, where they fit its kind. In a request, an unset field stays as it is.
+type KeyDefaults struct {
+	// The algorithm of a generated key whose request names none. Empty for "aes-256-gcm-siv".
+	Algorithm *string `json:"algorithm,omitzero"`
+
+	// The rotation period in seconds, from 1 to 2560 days. 0 for that of the instance.
+	RotateEveryS *uint64 `json:"rotateEveryS,omitzero"`
+
+	// For how many seconds clients may cache branch keys for local encryption, at most a day. 0 forbids it.
+	MaxCacheAgeS *uint32 `json:"maxCacheAgeS,omitzero"`
+
+	// The format of local messages, 1 or 2.
+	MessageFormat *uint32 `json:"messageFormat,omitzero"`
+}
+
+func (m KeyDefaults) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m KeyDefaults) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type SetKeyRingDefaultsRequest struct {
+	// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+	// generates one if this field is empty.
+	RequestID string `json:"requestId,omitzero"`
+
+	// ID or name of the key ring.
+	Ring string `json:"ring,omitzero"`
+
+	// The defaults to change.
+	Defaults *KeyDefaults `json:"defaults,omitzero"`
+}
+
+func (m SetKeyRingDefaultsRequest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m SetKeyRingDefaultsRequest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
 type KeyRing struct {
 	// ID of the key ring, a UUID.
 	ID string `json:"id,omitzero"`
@@ -4836,6 +4929,9 @@ type KeyRing struct {
 
 	// Name of the principal that created the key ring.
 	CreatedBy string `json:"createdBy,omitzero"`
+
+	// The settings of the key ring's new keys. Unset if none were ever set.
+	Defaults *KeyDefaults `json:"defaults,omitzero"`
 }
 
 func (m KeyRing) Format(f fmt.State, _ rune) {
@@ -9117,6 +9213,15 @@ type ApprovalPolicy struct {
 
 	// The groups that must each supply one of the approvers.
 	Groups []string `json:"groups,omitempty"`
+
+	// How many signatures of any messages one approval permits. 0 if it permits one of exactly the requested bytes.
+	GrantUses uint32 `json:"grantUses,omitzero"`
+
+	// For how many seconds after the last approval those signatures can be made.
+	GrantForS uint64 `json:"grantForS,omitzero"`
+
+	// Whether the policy of an instance is exclusive.
+	Exclusive bool `json:"exclusive,omitzero"`
 }
 
 func (m ApprovalPolicy) Format(f fmt.State, _ rune) {
@@ -9319,6 +9424,17 @@ type SetApprovalPolicyRequest struct {
 
 	// Up to four groups that must each supply a different one of the approvers. Requires feature level 16.
 	Groups []string `json:"groups,omitempty"`
+
+	// For a key's policy on `Sign`: one approval permits this many signatures of any messages, at most 1000. Once the policy
+	// covers `Sign`, the number can only fall. Requires feature level 16.
+	GrantUses uint32 `json:"grantUses,omitzero"`
+
+	// The seconds after the last approval in which those signatures must be made, at most 3600. Requires feature level 16.
+	GrantForS uint64 `json:"grantForS,omitzero"`
+
+	// For an instance: until the team accepts them, no cluster-wide role votes under this policy, and newer cluster-wide roles
+	// and credentials from outside use no key. Requires feature level 16.
+	Exclusive *bool `json:"exclusive,omitzero"`
 }
 
 func (m SetApprovalPolicyRequest) Format(f fmt.State, _ rune) {
@@ -9881,6 +9997,35 @@ func (e ReportPart) String() string {
 	return cmp.Or(string(e), "REPORT_PART_UNSPECIFIED")
 }
 
+type GetInstanceReportRequest struct {
+	// Start of the period. Default: the oldest change record.
+	From time.Time `json:"from,omitzero"`
+
+	// End of the period, exclusive. Default: now.
+	Before time.Time `json:"before,omitzero"`
+}
+
+func (m GetInstanceReportRequest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m GetInstanceReportRequest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type GetInstanceReportAnswer struct {
+	// The report, as `conclave audit report -o json` prints it.
+	JSON string `json:"json,omitzero"`
+}
+
+func (m GetInstanceReportAnswer) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m GetInstanceReportAnswer) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
 type ListAuditRequest struct {
 	// Start of the time range. Default: the beginning of the audit log.
 	From time.Time `json:"from,omitzero"`
@@ -10393,6 +10538,10 @@ type AddSubscriptionRequest struct {
 
 	// The event types to deliver, such as "key.state_changed". Default: all.
 	Events []string `json:"events,omitempty"`
+
+	// ID or name of an instance, to whose team the subscription then belongs. It delivers all events of that instance. The
+	// caller needs the action `SetInstancePolicy` there. Requires feature level 16.
+	Instance string `json:"instance,omitzero"`
 }
 
 func (m AddSubscriptionRequest) Format(f fmt.State, _ rune) {
@@ -10410,6 +10559,10 @@ type Webhook struct {
 	// The signing secret: `whsec_` followed by 24 to 64 bytes in base64. Notifications are signed as specified by
 	// Standard Webhooks. Ignored when a retry is compared with the original request.
 	Secret SecretText `json:"secret,omitzero,omitempty" conclave:"secret"`
+
+	// Whether the messages have the body that Slack, Mattermost or Teams accepts. The secret is then optional.
+	// Requires feature level 16.
+	Chat bool `json:"chat,omitzero"`
 }
 
 func (m Webhook) Format(f fmt.State, _ rune) {
@@ -10451,6 +10604,9 @@ type Subscription struct {
 
 	// Why delivery is failing.
 	Why string `json:"why,omitzero"`
+
+	// Name of the instance to whose team the subscription belongs. Empty if it belongs to `owner`.
+	Instance string `json:"instance,omitzero"`
 }
 
 func (m Subscription) Format(f fmt.State, _ rune) {
@@ -10520,7 +10676,7 @@ type RemoveSubscriptionRequest struct {
 	// generates one if this field is empty.
 	RequestID string `json:"requestId,omitzero"`
 
-	// `NAME`, or `OWNER/NAME` if several principals use that name.
+	// `NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`.
 	Name string `json:"name,omitzero"`
 }
 
@@ -10533,7 +10689,7 @@ func (m RemoveSubscriptionRequest) LogValue() slog.Value {
 }
 
 type TestSubscriptionRequest struct {
-	// `NAME`, or `OWNER/NAME` if several principals use that name.
+	// `NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`.
 	Name string `json:"name,omitzero"`
 }
 

@@ -7,6 +7,7 @@ SLOW_CALLS = [
     "Access/SuggestRoles",
     "Keys/CreateImportParams",
     "Keys/RotateKey",
+    "Audit/GetInstanceReport",
 ]
 
 # These are slow calls if the request asks for an RSA key.

@@ -10,6 +10,7 @@ class Access:
     def __init__(self, service: services.Access, threads: CallThreads) -> None:
         self.create_principal = threads.wrap(service.create_principal)
         self.onboard_principal = threads.wrap(service.onboard_principal)
+        self.onboard_team = threads.wrap(service.onboard_team)
         self.get_principal = threads.wrap(service.get_principal)
         self.list_principals = threads.wrap(service.list_principals)
         self.update_principal = threads.wrap(service.update_principal)
@@ -115,6 +116,7 @@ class Instances:
         self.retire_instance = threads.wrap(service.retire_instance)
         self.reopen_instance = threads.wrap(service.reopen_instance)
         self.create_key_ring = threads.wrap(service.create_key_ring)
+        self.set_key_ring_defaults = threads.wrap(service.set_key_ring_defaults)
         self.list_key_rings = threads.wrap(service.list_key_rings)
         self.delete_key_ring = threads.wrap(service.delete_key_ring)
         self.set_deletion_floor = threads.wrap(service.set_deletion_floor)
@@ -224,6 +226,7 @@ class Audit:
         self.list_audit = threads.wrap(service.list_audit)
         self.read_audit = threads.wrap(service.read_audit)
         self.read_report_data = threads.wrap(service.read_report_data)
+        self.get_instance_report = threads.wrap(service.get_instance_report)
 
 
 class Events:

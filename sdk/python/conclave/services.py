@@ -20,12 +20,16 @@ class Access(Service):
         """Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does. The caller needs the permission for each part, and one approval request covers them all. If the principal exists and already has everything, the call succeeds and changes nothing."""
         return self._call("Access/OnboardPrincipal", Effect.CHANGE, v1.OnboardPrincipalRequest(request_id=request_id, name=name, email=email, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, cert_sha256=cert_sha256, token_sha256=token_sha256, token_ttl_s=token_ttl_s, groups=groups or [], home_ring=home_ring, create_home_ring=create_home_ring, roles=roles or [], allow_existing=allow_existing, cert_details=cert_details, token_not_after=token_not_after), v1.PrincipalAnswer)
 
+    def onboard_team(self, *, request_id: str = "", instance: str = "", people: list[v1.OnboardPrincipalRequest] | None = None, add_login_prefixes: list[str] | None = None, remove_login_prefixes: list[str] | None = None) -> v1.OnboardTeamAnswer:
+        """Onboards the people of a team, and changes the login prefixes of its instance. All parts take effect or none does, and one approval request covers them. The caller needs `ManagePrincipals` on the cluster. Requires feature level 16."""
+        return self._call("Access/OnboardTeam", Effect.CHANGE, v1.OnboardTeamRequest(request_id=request_id, instance=instance, people=people or [], add_login_prefixes=add_login_prefixes or [], remove_login_prefixes=remove_login_prefixes or []), v1.OnboardTeamAnswer)
+
     def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
         """Returns a principal with its groups and credentials. Clients send it at any feature level."""
         return self._call("Access/GetPrincipal", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.PrincipalAnswer)
 
     def list_principals(self, *, limit: int = 0, cursor: str = "") -> v1.ListPrincipalsAnswer:
-        """Lists all principals, including disabled ones. Clients send it at any feature level."""
+        """Lists the principals, including disabled ones. With `ListAccess` only on instances, the caller gets their services. Clients send it at any feature level."""
         return self._call("Access/ListPrincipals", Effect.NONE, v1.ListPrincipalsRequest(limit=limit, cursor=cursor), v1.ListPrincipalsAnswer)
 
     def update_principal(self, *, request_id: str = "", principal: str = "", email: str = "") -> v1.PrincipalAnswer:
@@ -416,6 +420,10 @@ class Instances(Service):
         """Creates a key ring in the call's instance."""
         return self._call("Instances/CreateKeyRing", Effect.CHANGE, v1.KeyRingRequest(request_id=request_id, name=name), v1.KeyRingAnswer)
 
+    def set_key_ring_defaults(self, *, request_id: str = "", ring: str = "", defaults: v1.KeyDefaults | None = None) -> v1.KeyRingAnswer:
+        """Changes the settings that new keys get from a key ring. Existing keys keep theirs. Requires feature level 16."""
+        return self._call("Instances/SetKeyRingDefaults", Effect.CHANGE, v1.SetKeyRingDefaultsRequest(request_id=request_id, ring=ring, defaults=defaults), v1.KeyRingAnswer)
+
     def list_key_rings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListKeyRingsAnswer:
         """Lists the key rings of the call's instance that the caller may read."""
         return self._call("Instances/ListKeyRings", Effect.NONE, v1.ListKeyRingsRequest(limit=limit, cursor=cursor), v1.ListKeyRingsAnswer)
@@ -744,9 +752,9 @@ class Approvals(Service):
         """Returns the approval policy of the cluster, an instance or a key. The policy of an instance needs the action `GetInstance` instead, and any role can read the policy of the cluster."""
         return self._call("Approvals/GetApprovalPolicy", Effect.NONE, v1.GetApprovalPolicyRequest(scope=scope), v1.ApprovalPolicyAnswer)
 
-    def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False, security_keys: bool = False, replace: bool = False, unsigned: bool = False, groups: list[str] | None = None) -> v1.ApprovalPolicyAnswer:
+    def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False, security_keys: bool = False, replace: bool = False, unsigned: bool = False, groups: list[str] | None = None, grant_uses: int = 0, grant_for_s: int = 0, exclusive: bool | None = None) -> v1.ApprovalPolicyAnswer:
         """Sets the policy of a scope, which keeps the settings that the request omits. An instance that has keys needs `existing_keys`, or the acceptance of `uncovered-keys`. A key's policy cannot be removed."""
-        return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys, security_keys=security_keys, replace=replace, unsigned=unsigned, groups=groups or []), v1.ApprovalPolicyAnswer)
+        return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys, security_keys=security_keys, replace=replace, unsigned=unsigned, groups=groups or [], grant_uses=grant_uses, grant_for_s=grant_for_s, exclusive=exclusive), v1.ApprovalPolicyAnswer)
 
     def remove_approval_policy(self, *, request_id: str = "", scope: str = "") -> v1.ApprovalPolicyAnswer:
         """Removes the approval policy of the cluster or an instance. A key's policy cannot be removed, so existing keys keep theirs."""
@@ -790,7 +798,7 @@ class Approvals(Service):
 
 
 class Audit(Service):
-    """Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use records cover the data-plane calls on each node."""
+    """Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use records cover the data-plane calls on each node. A caller with `ReadAudit` only on an instance finds only its records."""
 
     def list_audit(self, *, from_: datetime.datetime | None = None, before: datetime.datetime | None = None, principal: str = "", key: str = "", action: str = "", limit: int = 0, anchors: bool = False, credential: str = "", subject: str = "", request: str = "", verdict: v1.AuditVerdict = v1.AuditVerdict.default(), instance: str = "", source: str = "") -> v1.ListAuditAnswer:
         """Searches the audit log, newest records first. The responding node also collects the records of the other nodes."""
@@ -804,20 +812,24 @@ class Audit(Service):
         """Reads one page of the data from which `conclave audit report` builds its report. The caller needs the action `ReadAudit` on the cluster. If the call names an instance, the keys, exports and bindings of the others are omitted."""
         return self._call("Audit/ReadReportData", Effect.NONE, v1.ReadReportDataRequest(part=part, after=after, from_=from_, before=before, ids=ids or []), v1.ReadReportDataAnswer)
 
+    def get_instance_report(self, *, from_: datetime.datetime | None = None, before: datetime.datetime | None = None) -> v1.GetInstanceReportAnswer:
+        """Computes the report of the call's instance on the node, for a caller who has `ReadAudit` only there and so cannot read the whole log. The call can take seconds. Requires feature level 16."""
+        return self._call("Audit/GetInstanceReport", Effect.NONE, v1.GetInstanceReportRequest(from_=from_, before=before), v1.GetInstanceReportAnswer)
+
 
 class Events(Service):
     """Manages subscriptions to event notifications. A subscription delivers only events that its owner may see. A principal with an email address needs no subscription: it receives email about all events that concern it."""
 
-    def add_subscription(self, *, request_id: str = "", name: str = "", webhook: v1.Webhook | None = None, email: str | None = None, events: list[str] | None = None) -> v1.SubscriptionAnswer:
+    def add_subscription(self, *, request_id: str = "", name: str = "", webhook: v1.Webhook | None = None, email: str | None = None, events: list[str] | None = None, instance: str = "") -> v1.SubscriptionAnswer:
         """Subscribes a webhook or an email address to events. The caller owns the subscription."""
-        return self._call("Events/AddSubscription", Effect.CHANGE, v1.AddSubscriptionRequest(request_id=request_id, name=name, webhook=webhook, email=email, events=events or []), v1.SubscriptionAnswer)
+        return self._call("Events/AddSubscription", Effect.CHANGE, v1.AddSubscriptionRequest(request_id=request_id, name=name, webhook=webhook, email=email, events=events or [], instance=instance), v1.SubscriptionAnswer)
 
     def list_subscriptions(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListSubscriptionsAnswer:
-        """Lists the caller's subscriptions, or all subscriptions if the caller may manage principals."""
+        """Lists the subscriptions of the caller and its teams, or all if the caller may manage principals on the cluster."""
         return self._call("Events/ListSubscriptions", Effect.NONE, v1.ListSubscriptionsRequest(limit=limit, cursor=cursor), v1.ListSubscriptionsAnswer)
 
     def remove_subscription(self, *, request_id: str = "", name: str = "") -> v1.SubscriptionAnswer:
-        """Removes one of the caller's subscriptions. A caller with the action `ManagePrincipals` can remove any subscription."""
+        """Removes one of the subscriptions that `ListSubscriptions` shows to the caller."""
         return self._call("Events/RemoveSubscription", Effect.CHANGE, v1.RemoveSubscriptionRequest(request_id=request_id, name=name), v1.SubscriptionAnswer)
 
     def test_subscription(self, *, name: str = "") -> v1.TestSubscriptionAnswer:

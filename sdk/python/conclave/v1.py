@@ -223,6 +223,8 @@ class Principal:
     """The instance in which the principal got its first home ring, while it has one there. Its KMIP objects go there."""
     suspended: bool = False
     """True if the principal is suspended, so that its roles count only for approvals."""
+    instance: str = ""
+    """Name of the instance to which the principal belongs, if it is a service."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -276,7 +278,7 @@ class CreatePrincipalRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
-    """Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`."""
+    """Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`. `INSTANCE/NAME` creates a service that belongs to that instance. The Administrator of an instance creates only services, and can omit the instance."""
     cert_san: str = ""
     """Optional SAN URI of the client certificates that authenticate as this principal."""
     email: str = ""
@@ -333,6 +335,28 @@ class PinDetails:
     """Whether the certificate has an RSA key."""
     port: int = 0
     """The KMIP port in the client's configuration, which a suggested renewal repeats. Zero for the default port."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class OnboardTeamRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    instance: str = ""
+    """ID or name of the team's instance."""
+    people: list[OnboardPrincipalRequest] = dataclasses.field(default_factory=list)
+    """Up to 8 people, with their credentials and roles. Their request IDs are ignored."""
+    add_login_prefixes: list[str] = dataclasses.field(default_factory=list)
+    """The team may link every login that starts with one of these to its services. `ISSUER:START` must end in `:` or `/`, and `conclave://CLUSTER/principal/START` in `.`, `-` or `_`."""
+    remove_login_prefixes: list[str] = dataclasses.field(default_factory=list)
+    """Login prefixes to take away. The services lose the logins under them."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class OnboardTeamAnswer:
+    log_index: int = 0
+    """Log index of the change."""
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -826,7 +850,7 @@ class BindRoleRequest:
     group: str | None = None
     """A group name, or `ISSUER:GROUP` for a group asserted by an issuer's JWTs. The roles of an issuer's group apply to all calls except approvals."""
     scope: str = ""
-    """`cluster`, `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and aliases are resolved in the instance that the metadata `x-conclave-instance` selects, which is also the default scope. Without it, the scope is required if the cluster has several instances. Administrator and Operator default to `cluster`."""
+    """`cluster`, `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and aliases are resolved in the instance that the metadata `x-conclave-instance` selects, which is also the default scope. Without it, the scope is required if the cluster has several instances. Operator, and an Administrator without that metadata, default to `cluster`."""
     until: datetime.datetime | None = None
     """Optional expiry time of the binding."""
     never_expires: bool = False
@@ -1627,7 +1651,7 @@ class CreateKeyRequest:
     alias: str = ""
     """Optional name of the key: 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
     algorithm: str = ""
-    """Optional. Default: \"aes-256-gcm-siv\". \"secret\" creates 32 random bytes that Conclave stores but does not encrypt with; a secret is always exportable. Others include \"ed25519\", \"ecdsa-p256\", \"rsa-2048\", \"ml-dsa-65\" and \"hmac-sha256\"; the error for an unknown name lists all."""
+    """Optional. Default: that of the key ring, or else \"aes-256-gcm-siv\". \"secret\" creates 32 random bytes that Conclave stores but does not encrypt with; a secret is always exportable. Others include \"ed25519\", \"ecdsa-p256\", \"rsa-2048\", \"ml-dsa-65\" and \"hmac-sha256\"; the error for an unknown name lists all."""
     description: str = ""
     """Optional free text about the key."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
@@ -2627,6 +2651,8 @@ class Instance:
     """Short texts that clients have stored on the instance, by name."""
     closing_warning: str = ""
     """What to know about the KMIP objects of the instance before closing it, if it has any. Only `GetInstance` sets it."""
+    login_prefixes: list[str] = dataclasses.field(default_factory=list)
+    """The starts of the logins that the instance's team may link to its services."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2816,6 +2842,30 @@ class DeletedAnswer:
 
 
 @dataclasses.dataclass(kw_only=True)
+class KeyDefaults:
+    """The settings that a new key gets from its key ring, where they fit its kind. In a request, an unset field stays as it is."""
+
+    algorithm: str | None = None
+    """The algorithm of a generated key whose request names none. Empty for \"aes-256-gcm-siv\"."""
+    rotate_every_s: int | None = None
+    """The rotation period in seconds, from 1 to 2560 days. 0 for that of the instance."""
+    max_cache_age_s: int | None = None
+    """For how many seconds clients may cache branch keys for local encryption, at most a day. 0 forbids it."""
+    message_format: int | None = None
+    """The format of local messages, 1 or 2."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetKeyRingDefaultsRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    ring: str = ""
+    """ID or name of the key ring."""
+    defaults: KeyDefaults | None = None
+    """The defaults to change."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class KeyRing:
     id: str = ""
     """ID of the key ring, a UUID."""
@@ -2829,6 +2879,8 @@ class KeyRing:
     """When the key ring was created."""
     created_by: str = ""
     """Name of the principal that created the key ring."""
+    defaults: KeyDefaults | None = None
+    """The settings of the key ring's new keys. Unset if none were ever set."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5082,6 +5134,12 @@ class ApprovalPolicy:
     """Whether approvals must be signed with security keys. If so, `signed` is true too."""
     groups: list[str] = dataclasses.field(default_factory=list)
     """The groups that must each supply one of the approvers."""
+    grant_uses: int = 0
+    """How many signatures of any messages one approval permits. 0 if it permits one of exactly the requested bytes."""
+    grant_for_s: int = 0
+    """For how many seconds after the last approval those signatures can be made."""
+    exclusive: bool = False
+    """Whether the policy of an instance is exclusive."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5189,6 +5247,12 @@ class SetApprovalPolicyRequest:
     """Whether approvals count without a signature. Requires feature level 16."""
     groups: list[str] = dataclasses.field(default_factory=list)
     """Up to four groups that must each supply a different one of the approvers. Requires feature level 16."""
+    grant_uses: int = 0
+    """For a key's policy on `Sign`: one approval permits this many signatures of any messages, at most 1000. Once the policy covers `Sign`, the number can only fall. Requires feature level 16."""
+    grant_for_s: int = 0
+    """The seconds after the last approval in which those signatures must be made, at most 3600. Requires feature level 16."""
+    exclusive: bool | None = None
+    """For an instance: until the team accepts them, no cluster-wide role votes under this policy, and newer cluster-wide roles and credentials from outside use no key. Requires feature level 16."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5463,6 +5527,20 @@ class ApprovalKey:
     """For a skipped key, the reason code."""
     message: str = ""
     """For a skipped key, the reason in words."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetInstanceReportRequest:
+    from_: datetime.datetime | None = None
+    """Start of the period. Default: the oldest change record."""
+    before: datetime.datetime | None = None
+    """End of the period, exclusive. Default: now."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetInstanceReportAnswer:
+    json: str = ""
+    """The report, as `conclave audit report -o json` prints it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5771,6 +5849,8 @@ class AddSubscriptionRequest:
     """The email address that receives the notifications. The nodes' configuration must allow its domain."""
     events: list[str] = dataclasses.field(default_factory=list)
     """The event types to deliver, such as \"key.state_changed\". Default: all."""
+    instance: str = ""
+    """ID or name of an instance, to whose team the subscription then belongs. It delivers all events of that instance. The caller needs the action `SetInstancePolicy` there. Requires feature level 16."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5779,6 +5859,8 @@ class Webhook:
     """An HTTPS URL that the nodes' configuration allows. HTTP is accepted only for loopback addresses."""
     secret: str = dataclasses.field(default="", repr=False)
     """The signing secret: `whsec_` followed by 24 to 64 bytes in base64. Notifications are signed as specified by Standard Webhooks. Ignored when a retry is compared with the original request."""
+    chat: bool = False
+    """Whether the messages have the body that Slack, Mattermost or Teams accepts. The secret is then optional. Requires feature level 16."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5803,6 +5885,8 @@ class Subscription:
     """When delivery started failing. Unset if delivery is not failing."""
     why: str = ""
     """Why delivery is failing."""
+    instance: str = ""
+    """Name of the instance to whose team the subscription belongs. Empty if it belongs to `owner`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5838,13 +5922,13 @@ class RemoveSubscriptionRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
-    """`NAME`, or `OWNER/NAME` if several principals use that name."""
+    """`NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class TestSubscriptionRequest:
     name: str = ""
-    """`NAME`, or `OWNER/NAME` if several principals use that name."""
+    """`NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -319,6 +319,7 @@ fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
             scope,
             policy: policy_of,
             existing_keys: None,
+            exclusive: None,
         }),
         Command::UseKey(UseKey { key, purpose: KeyUsePurpose::decrypt(b"a ciphertext") }),
         Command::RegisterResource(register),
@@ -470,7 +471,8 @@ fn notices(loot: &AttackerKnowledge) -> [Command; 3] {
     let (mine, name) = (RecipientId(id(40)), "hook".to_owned());
     let to = NotificationDestination::Mail("mallory@thieves.example".into());
     let mail = Some("mallory@thieves.example".into());
-    let add = AddSubscription { id: mine, name: name.clone(), to, topics: [].into() };
+    let add =
+        AddSubscription { id: mine, name: name.clone(), to, topics: [].into(), instance: None };
     [
         Command::SetMail(SetMail { principal: loot.admin.principal, mail }),
         Command::AddSubscription(add),
@@ -534,7 +536,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 39] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 41] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -631,6 +633,17 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 39] {
             pin: None,
         }),
         Command::RecordDestroyedDisk(RecordDestroyedDisk { node: 2, departed_ms: 0 }),
+        Command::OnboardTeam(OnboardTeam {
+            instance: loot.key.instance,
+            people: Vec::new(),
+            add_prefixes: ["corp:".to_owned()].into(),
+            remove_prefixes: [].into(),
+        }),
+        Command::SetRingDefaults(SetRingDefaults {
+            instance: loot.key.instance,
+            ring: loot.key.ring,
+            defaults: Default::default(),
+        }),
         Command::AcknowledgeDeletions(AcknowledgeDeletions {
             keys: vec![key],
             instances: Vec::new(),

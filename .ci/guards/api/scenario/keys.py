@@ -26,6 +26,7 @@ def instances(s: Session) -> None:
     s.ok("key-ring create billing")
     s.ok("key-ring create empty")
     s.ok("key-ring list")
+    s.ok("instance update default --ring empty --rotate-every 90d --max-cache-age 5m --message-format 2")
     s.ok("key-ring delete empty")
     s.ok("principal create purger")
     s.ok("role bind KeyPurge --principal purger --scope cluster")

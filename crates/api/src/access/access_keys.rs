@@ -55,7 +55,7 @@ impl AccessService {
                     })?;
                 Ok(Command::CreateToken(CreateToken {
                     token: TokenId(token),
-                    principal: selector.resolve(&preparation.state)?,
+                    principal: preparation.principal(&selector)?,
                     hash: [0; 32],
                     ttl_ms: ttl_s * 1_000,
                     bound_certificate: None,

@@ -2,6 +2,7 @@
 
 use super::{AccessService, parse_credentials, parse_restriction};
 use crate::pagination::PageRequest;
+use conclave_core::access::exclusive::Exclusion;
 use conclave_core::access::model::BindingRecord;
 use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
 use conclave_core::access::roles::{Action, Role};
@@ -24,6 +25,7 @@ use conclave_service::error::ApiError;
 use conclave_service::keys::visible_names::VisibleNames;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::principals::Reach;
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector::{self, ScopeSelector};
 use conclave_service::request::validate::{self, PrincipalSelector, SubjectSelector};
@@ -125,7 +127,7 @@ impl AccessService {
             .mutations
             .run(mutation, &mut |preparation| {
                 let (scope, subject) =
-                    (preparation.scope(&scope)?, new.subject.resolve(&preparation.state)?);
+                    (preparation.scope(&scope)?, preparation.subject(&new.subject)?);
                 let grant = Grant { role, subject, scope, source: None };
                 let present = preparation.state.binding(&grant);
                 limits = new.limits(present.clone());
@@ -161,7 +163,7 @@ impl AccessService {
             // The request that has made a binding also removes it.
             Some(selected)
                 if request.scope.is_empty()
-                    && !role.is_cluster_only()
+                    && role != Role::Operator
                     && !self.is_bound_in_cluster(call, role, &subject).await? =>
             {
                 ScopeSelector::Instance(selected.clone())
@@ -175,12 +177,8 @@ impl AccessService {
             .mutations
             .run(mutation, &mut |preparation| {
                 let scope = preparation.scope(&scope)?;
-                let grant = Grant {
-                    role,
-                    subject: subject.resolve(&preparation.state)?,
-                    scope,
-                    source: None,
-                };
+                let grant =
+                    Grant { role, subject: preparation.subject(&subject)?, scope, source: None };
                 unbound = Some(grant.clone());
                 Ok(Command::UnbindRole(UnbindRole { grant }))
             })
@@ -195,11 +193,12 @@ impl AccessService {
         role: Role,
         subject: &SubjectSelector,
     ) -> Result<bool, ApiError> {
-        self.ctx.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let records = self.ctx.replica().state();
         let state = State(&*records);
         let grant = |subject| Grant { role, subject, scope: Scope::Cluster, source: None };
-        Ok(subject.resolve(&state).is_ok_and(|subject| state.binding(&grant(subject)).is_some()))
+        let subject = subject.resolve(&state, |principal| point.principal(call, &state, principal));
+        Ok(subject.is_ok_and(|subject| state.binding(&grant(subject)).is_some()))
     }
 
     /// Explains the error of a caller that has tried to unbind what a grant or an access policy binds.
@@ -230,15 +229,21 @@ impl AccessService {
     ) -> Result<v1::ListBindingsAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.ctx.fresh(call).await?;
-        let owner = if request.own {
-            Some(point.authenticate(call)?)
-        } else {
-            point.judge(call, Action::ListAccess)?;
-            None
+        let (owner, reach) = match request.own {
+            true => (Some(point.authenticate(call)?), Reach::Cluster),
+            false => (None, point.instances_with(call, Action::ListAccess)?),
+        };
+        let snapshot = self.ctx.replica().state();
+        let state = State(&*snapshot);
+        // A team sees all who have access to its instance, which includes the holders of cluster-wide roles.
+        let is_in_reach = |Grant { role, scope, .. }: &Grant| match (&reach, scope) {
+            (Reach::Cluster, _) => true,
+            (_, Scope::Cluster) => *role != Role::Operator,
+            _ => reach.includes(state.instance_containing(*scope)),
         };
 
         let listed = point.view.bindings().filter(|binding| {
-            let Some(owner) = &owner else { return true };
+            let Some(owner) = &owner else { return is_in_reach(&binding.grant) };
             let is_own = match &binding.grant.subject {
                 Subject::Principal(id) => *id == owner.caller().principal(),
                 Subject::Group(name) => owner.groups().contains(name),
@@ -251,8 +256,6 @@ impl AccessService {
             suspended: owner.is_suspended(),
         });
 
-        let snapshot = self.ctx.replica().state();
-        let state = State(&*snapshot);
         let names = VisibleNames::new(call, &point, &state);
         let shown = |binding| names.binding(binding);
         Ok(v1::ListBindingsAnswer {
@@ -299,30 +302,29 @@ impl AccessService {
         let key = validate::optional_key(&request.key)?;
         let context = parse_restriction::context(&request.context)?;
         let point = self.ctx.fresh(call).await?;
-        point.judge(call, Action::ListAccess)?;
+        let reach = point.instances_with(call, Action::ListAccess)?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let record = state
-            .principal(selector.resolve(&state)?)
+            .principal(point.principal(call, &state, &selector)?)
             .ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
-        let on = match &key {
-            None if request.on_instance => {
-                let found = point.place(call, &state, AccessTarget::Here);
-                found.ok_or_else(|| AccessTarget::Here.missing(call))?
-            }
-            None => Resource::Cluster,
-            Some(selector) => {
-                let found = point.key(call, &state, selector);
-                Resource::of_key(&found.ok_or_else(|| AccessTarget::Key(selector).missing(call))?)
+        let target = match &key {
+            Some(selector) => AccessTarget::Key(selector),
+            None if request.on_instance => AccessTarget::Here,
+            None => {
+                point.judge(call, Action::ListAccess)?;
+                AccessTarget::Cluster
             }
         };
+        let on = point.place(call, &state, target).filter(|on| reach.includes(on.instance()));
+        let on = on.ok_or_else(|| target.missing(call))?;
         let (allowed, because) = if record.disabled {
             (false, "the principal is disabled".to_owned())
         } else {
             let facts: &dyn AccessLookup = &*point.view;
             let held = HeldRoles::by(facts, record.id, &record.groups, point.now.rights_ms());
             let meets = |it: &ContextCondition| it.is_met_by(&context);
-            let (allowed, mut because) =
+            let (mut allowed, mut because) =
                 verdict(action, held.permit_in_context(action, on, &meets));
             facts.each_binding_on(&Subject::Principal(record.id), on, &mut |it| {
                 let permits =
@@ -333,6 +335,15 @@ impl AccessService {
                     because += &format!("; {} allows it", source.document);
                 }
             });
+            if allowed && let Some(exclusion) = Exclusion::of(facts, action, on, record.id) {
+                allowed = exclusion.leaves_use(action, on, &meets, point.now.rights_ms());
+                because += match allowed {
+                    true => {
+                        "; the instance's exclusive policy must also have accepted a newer credential"
+                    }
+                    false => ", but the instance's exclusive policy has not accepted that role",
+                };
+            }
             (allowed, because)
         };
         Ok(v1::CheckRoleAnswer {

@@ -28,7 +28,7 @@ impl AccessService {
         let credential =
             parse_credentials::credential(request.credential.as_ref(), &self.ctx.config)?;
         self.change_principal(call, idempotency, None, &mut |preparation| {
-            let principal = selector.resolve(&preparation.state)?;
+            let principal = preparation.principal(&selector)?;
             let credential = credential.clone();
             Ok(Command::AddCredential(AddCredential { principal, credential }))
         })

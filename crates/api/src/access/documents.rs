@@ -14,7 +14,9 @@ use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
-use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::mutation::{
+    AppliedMutation, Mutation, PrepareContext, unexpected_effect,
+};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate::{self, KeySelector};
 
@@ -124,8 +126,9 @@ impl AccessService {
         let (state, on) = (State(&*snapshot), AccessTarget::Key(selector));
         point.authorize_on(call, Action::BindRole, &state, on)?;
         let key = point.key(call, &state, selector).ok_or_else(|| on.missing(call))?;
-        let id = grant.resolve(&state, key.id)?.id;
-        Ok(state.access_document(&key, id).map(|_| v1::AccessDocumentAnswer {
+        let preparation = PrepareContext { call, point: &point, state };
+        let id = grant.resolve(&preparation, key.id)?.id;
+        Ok(preparation.state.access_document(&key, id).map(|_| v1::AccessDocumentAnswer {
             id: id.id.to_string(),
             log_index: snapshot.applied_index(),
             replayed: true,
@@ -145,7 +148,7 @@ impl AccessService {
             .mutations
             .run(mutation, &mut |preparation| {
                 let key = preparation.key(key)?;
-                let document = new.resolve(&preparation.state, key.id)?;
+                let document = new.resolve(preparation, key.id)?;
                 new.check_held_actions(preparation, Resource::of_key(&key))?;
                 Ok(Command::PutAccessDocument(PutAccessDocument { key: key.id, document }))
             })

@@ -56,7 +56,7 @@ impl AccessService {
         let state = State(&*snapshot);
         let sight = Visibility::of(&point.held(&point.authenticate(call)?), action, &state);
         let instance = point.listed(call, action, &state, &sight)?;
-        let id = selector.resolve(&state)?;
+        let id = point.principal(call, &state, &selector)?;
         let home = state.principal(id).and_then(|it| it.home_ring(instance));
         if home.is_some_and(|ring| !sight.has_ring(instance, ring)) {
             return Err(Refusal::PermissionDenied { action }.into());
@@ -79,7 +79,7 @@ impl AccessService {
             .mutations
             .run(Mutation { call, idempotency, action, on }, &mut |preparation| {
                 let ((instance, ring), principal) =
-                    (preparation.ring(ring)?, principal.resolve(&preparation.state)?);
+                    (preparation.ring(ring)?, preparation.principal(principal)?);
                 let change = SetHomeRing { principal, instance, ring, is_home: true };
                 changed_in = Some(instance);
                 Ok(Command::SetHomeRing(change))
@@ -102,7 +102,7 @@ impl AccessService {
             .mutations
             .run(Mutation { call, idempotency, action, on }, &mut |preparation| {
                 let (instance, principal) =
-                    (preparation.point.within(call)?, principal.resolve(&preparation.state)?);
+                    (preparation.point.within(call)?, preparation.principal(principal)?);
                 let ring = preparation
                     .state
                     .principal(principal)
@@ -139,7 +139,9 @@ impl AccessService {
         let state = State(&*snapshot);
         let find = || {
             let instance = point.instance(call.instance.as_ref())?;
-            let ring = state.principal(principal.resolve(&state).ok()?)?.home_ring(instance)?;
+            let ring = state
+                .principal(point.principal(call, &state, principal).ok()?)?
+                .home_ring(instance)?;
             held.on(Resource::Ring(instance, ring)).next()?;
             state.ring(instance, ring).map(|ring| RingSelector::Id(ring.id))
         };

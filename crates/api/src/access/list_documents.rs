@@ -59,7 +59,9 @@ impl AccessService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         // An unknown principal has no grants. An error would show which principals exist.
-        let resolve = |it: PrincipalSelector| it.resolve(&state).unwrap_or(PrincipalId::NOBODY);
+        let resolve = |it: PrincipalSelector| {
+            point.principal(call, &state, &it).unwrap_or(PrincipalId::NOBODY)
+        };
         let [grantee, retirer] = named.map(|it| it.map(resolve));
         let matches = |record: &DocumentRecord| {
             let grant = &record.document;

@@ -13,6 +13,7 @@ pub(crate) mod parse_document;
 mod parse_restriction;
 mod principals;
 mod suggest_roles;
+mod teams;
 mod tokens;
 
 use crate::handler_macro::handlers;

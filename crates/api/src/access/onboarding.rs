@@ -29,40 +29,9 @@ impl AccessService {
         request: &v1::OnboardPrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let idempotency = call.idempotency_key::<rpc::OnboardPrincipal>(request)?;
-        validate::principal_name(&request.name)?;
-        check_count("groups", request.groups.len(), GROUPS_PER_PRINCIPAL)?;
-        check_count("roles", request.roles.len(), ROLES_PER_ONBOARDING)?;
-
-        let mail = parse::optional_mail(&request.email)?;
-        let groups = request.groups.iter().map(|group| validate::group(group));
-        let unresolved = OnboardPrincipal {
-            seed: random_uuid(&*self.entropy),
-            principal: Newcomer::New { name: request.name.clone(), mail: mail.clone() },
-            credentials: credentials(request, &self.ctx.config)?,
-            token: token(self, request)?,
-            groups: groups.collect::<Result<_, _>>()?,
-            home: None,
-            roles: Vec::new(),
-            pin: pin(request)?.map(Box::new),
-        };
-
+        let unresolved = self.unresolved(request)?;
         let mut prepare = |preparation: &PrepareContext<'_>| {
-            let mut whole =
-                OnboardPrincipal { home: home(preparation, request)?, ..unresolved.clone() };
-            for given in &request.roles {
-                let role = role(preparation, given, whole.home.as_ref())?;
-                if !whole.roles.contains(&role) {
-                    whole.roles.push(role);
-                }
-            }
-
-            let existing = preparation.state.principal_named(&request.name);
-            let rest = existing
-                .and_then(|id| preparation.state.principal(id))
-                .filter(|found| !found.disabled && (mail.is_none() || found.mail == mail))
-                .map(|found| remainder(preparation, whole.clone(), &found))
-                .filter(|rest| request.allow_existing || !rest.gives_access());
-            Ok(Command::OnboardPrincipal(rest.unwrap_or(whole)))
+            Ok(Command::OnboardPrincipal(resolved(preparation, request, &unresolved)?))
         };
 
         // The command leaves out what the principal has already, which a stale state would get wrong.
@@ -71,9 +40,65 @@ impl AccessService {
         self.change_principal(call, idempotency, Some(unresolved.principal_id()), &mut prepare)
             .await
     }
+
+    /// Validates the parts of an onboarding that need no state.
+    pub(super) fn unresolved(
+        &self,
+        request: &v1::OnboardPrincipalRequest,
+    ) -> Result<OnboardPrincipal, ApiError> {
+        validate::principal_or_service_name(&request.name)?;
+        check_count("groups", request.groups.len(), GROUPS_PER_PRINCIPAL)?;
+        check_count("roles", request.roles.len(), ROLES_PER_ONBOARDING)?;
+
+        let mail = parse::optional_mail(&request.email)?;
+        let groups = request.groups.iter().map(|group| validate::group(group));
+        Ok(OnboardPrincipal {
+            seed: random_uuid(&*self.entropy),
+            principal: Newcomer::New { name: request.name.clone(), mail },
+            credentials: credentials(request, &self.ctx.config)?,
+            token: token(self, request)?,
+            groups: groups.collect::<Result<_, _>>()?,
+            home: None,
+            roles: Vec::new(),
+            pin: pin(request)?.map(Box::new),
+        })
+    }
 }
 
-fn check_count(field: &str, count: usize, limit: usize) -> Result<(), ApiError> {
+/// Completes an onboarding from the state.
+pub(super) fn resolved(
+    preparation: &PrepareContext<'_>,
+    request: &v1::OnboardPrincipalRequest,
+    unresolved: &OnboardPrincipal,
+) -> Result<OnboardPrincipal, ApiError> {
+    let name = preparation.point.name_of_new_principal(preparation.call, &request.name)?;
+    let mail = parse::optional_mail(&request.email)?;
+    let mut whole = OnboardPrincipal {
+        principal: Newcomer::New { name: name.clone(), mail: mail.clone() },
+        home: home(preparation, request)?,
+        ..unresolved.clone()
+    };
+
+    // A service's roles are in its instance, whichever one the call selects.
+    let of_service = name.split_once('/').map(|(instance, _)| format!("instance:{instance}"));
+    for given in &request.roles {
+        let scope = of_service.as_ref().filter(|_| given.scope.is_empty()).unwrap_or(&given.scope);
+        let role = role(preparation, given, scope, whole.home.as_ref())?;
+        if !whole.roles.contains(&role) {
+            whole.roles.push(role);
+        }
+    }
+
+    let existing = preparation.state.principal_named(&name);
+    let rest = existing
+        .and_then(|id| preparation.state.principal(id))
+        .filter(|found| !found.disabled && (mail.is_none() || found.mail == mail))
+        .map(|found| remainder(preparation, whole.clone(), &found))
+        .filter(|rest| request.allow_existing || !rest.gives_access());
+    Ok(rest.unwrap_or(whole))
+}
+
+pub(super) fn check_count(field: &str, count: usize, limit: usize) -> Result<(), ApiError> {
     if count > limit {
         return Err(ApiError::field(field, format!("at most {limit} are allowed; got {count}")));
     }
@@ -169,6 +194,7 @@ fn home(
 fn role(
     preparation: &PrepareContext<'_>,
     given: &v1::OnboardingRole,
+    scope: &str,
     home: Option<&NewHome>,
 ) -> Result<NewRole, ApiError> {
     let role = validate::role(&given.role)?;
@@ -176,7 +202,7 @@ fn role(
     let restriction = restriction.map(|limits| parse_restriction::restriction(Some(limits), role));
     let restriction = restriction.transpose()?.map(Box::new);
 
-    let selector = preparation.point.scope_of_grant(preparation.call, role, &given.scope)?;
+    let selector = preparation.point.scope_of_grant(preparation.call, role, scope)?;
     if is_new_home(preparation, &selector, home) {
         return Ok(NewRole { role, scope: None, restriction });
     }

@@ -8,7 +8,6 @@ use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::{DocumentId, DocumentKind};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
-use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_formats::advice;
 use conclave_formats::advice::Remedy;
@@ -74,18 +73,26 @@ impl NewDocument {
     /// Returns the document for `key`. The caller must hold the action `BindRole`, since errors show which principals exist.
     pub(super) fn resolve(
         &self,
-        state: &State<'_>,
+        preparation: &PrepareContext<'_>,
         key: KeyId,
     ) -> Result<AccessDocument, ApiError> {
         let resolved = |it: &NewAllowance| {
             let (actions, context) = (it.actions.clone(), it.context.clone());
-            it.principal.resolve(state).map(|principal| Allowance { principal, actions, context })
+            preparation.principal(&it.principal).map(|principal| Allowance {
+                principal,
+                actions,
+                context,
+            })
         };
         let document = AccessDocument {
             id: DocumentId { kind: self.kind, id: self.random_id.unwrap_or_default() },
             text: self.text.clone(),
             allowances: self.allowances.iter().map(resolved).collect::<Result<_, _>>()?,
-            retirers: self.retirers.iter().map(|it| it.resolve(state)).collect::<Result<_, _>>()?,
+            retirers: self
+                .retirers
+                .iter()
+                .map(|it| preparation.principal(it))
+                .collect::<Result<_, _>>()?,
         };
         // An oversized document must not reach the log, whose audit record would repeat its allowances.
         document.check()?;
@@ -109,7 +116,7 @@ impl NewDocument {
                 .held(&preparation.point.authenticate(call)?)
                 .permit(Action::BindRole, ring)?;
         }
-        let document = self.resolve(&preparation.state, key)?;
+        let document = self.resolve(preparation, key)?;
         self.check_held_actions(preparation, ring)?;
         Ok(document)
     }
@@ -125,7 +132,7 @@ impl NewDocument {
         {
             let principal = preparation
                 .state
-                .principal(allowance.principal.resolve(&preparation.state)?)
+                .principal(preparation.principal(&allowance.principal)?)
                 .ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
             let roles = HeldRoles::by(
                 &*preparation.point.view,

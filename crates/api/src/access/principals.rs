@@ -17,8 +17,8 @@ use conclave_service::access::render;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{Mutation, PrepareCommand, unexpected_effect};
-use conclave_service::request::read_point::AccessTarget;
-use conclave_service::request::validate;
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
+use conclave_service::request::validate::{self, PrincipalSelector};
 
 impl AccessService {
     pub(super) async fn create_principal(
@@ -27,12 +27,12 @@ impl AccessService {
         request: &v1::CreatePrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let idempotency = call.idempotency_key::<rpc::CreatePrincipal>(request)?;
-        validate::principal_name(&request.name)?;
+        validate::principal_or_service_name(&request.name)?;
         let certificate = validate::cert_san(&request.cert_san, &self.ctx.config)?;
         let mail = parse::optional_mail(&request.email)?;
         let id = PrincipalId(random_uuid(&*self.entropy));
-        self.change_principal(call, idempotency, Some(id), &mut |_| {
-            let name = request.name.clone();
+        self.change_principal(call, idempotency, Some(id), &mut |preparation| {
+            let name = preparation.point.name_of_new_principal(call, &request.name)?;
             let (certificate, mail) = (certificate.clone(), mail.clone());
             Ok(Command::CreatePrincipal(CreatePrincipal { id, name, certificate, mail }))
         })
@@ -48,7 +48,7 @@ impl AccessService {
         let selector = validate::principal(&request.principal)?;
         let mail = parse::optional_mail(&request.email)?;
         self.change_principal(call, idempotency, None, &mut |preparation| {
-            let (principal, mail) = (selector.resolve(&preparation.state)?, mail.clone());
+            let (principal, mail) = (preparation.principal(&selector)?, mail.clone());
             Ok(Command::SetMail(SetMail { principal, mail }))
         })
         .await
@@ -63,7 +63,7 @@ impl AccessService {
         let selector = validate::principal(&request.principal)?;
         self.change_principal(call, idempotency, None, &mut |preparation| {
             Ok(Command::DisablePrincipal(DisablePrincipal {
-                principal: selector.resolve(&preparation.state)?,
+                principal: preparation.principal(&selector)?,
             }))
         })
         .await
@@ -97,7 +97,7 @@ impl AccessService {
         let selector = validate::principal(&request.principal)?;
 
         self.change_principal(call, idempotency, None, &mut |preparation| {
-            let principal = selector.resolve(&preparation.state)?;
+            let principal = preparation.principal(&selector)?;
             Ok(Command::SetSuspension(SetSuspension { principal, suspended }))
         })
         .await
@@ -131,7 +131,7 @@ impl AccessService {
         let group = validate::group(&request.group)?;
         let selector = validate::principal(&request.principal)?;
         self.change_principal(call, idempotency, None, &mut |preparation| {
-            let principal = selector.resolve(&preparation.state)?;
+            let principal = preparation.principal(&selector)?;
             Ok(Command::SetGroupMember(SetGroupMember { group: group.clone(), principal, member }))
         })
         .await
@@ -143,10 +143,10 @@ impl AccessService {
         request: &v1::GetPrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let selector = validate::principal(&request.principal)?;
-        self.ctx.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let point = self.ctx.fresh(call).await?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let id = selector.resolve(&state)?;
+        let id = listed_principal(call, &point, &state, &selector)?;
         Ok(v1::PrincipalAnswer {
             principal: Some(shown(&state, id)?),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
@@ -161,12 +161,15 @@ impl AccessService {
     ) -> Result<v1::ListPrincipalsAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
         let after = validate::cursor(&request.cursor)?.map(PrincipalId);
-        self.ctx.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let point = self.ctx.fresh(call).await?;
+        let reach = point.instances_with(call, Action::ListAccess)?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let tokens = all_tokens(&state);
         // Fetch one extra record to detect whether there is another page.
-        let mut records = state.principals(after, limit + 1);
+        let listed =
+            point.view.principals().filter(|it| Some(it.id) > after && reach.includes(it.instance));
+        let mut records: Vec<_> = listed.take(limit + 1).cloned().collect();
         let more = records.len() > limit;
         records.truncate(limit);
         let next = records.last().filter(|_| more).map(|last| last.id.to_string());
@@ -203,6 +206,21 @@ impl AccessService {
             replayed: done.replayed && made != Some(id),
         })
     }
+}
+
+/// Resolves a principal whose credentials and roles the caller may list: any, or a service of the caller's team.
+pub(super) fn listed_principal(
+    call: &CallContext,
+    point: &ViewAndTime,
+    state: &State<'_>,
+    selector: &PrincipalSelector,
+) -> Result<PrincipalId, ApiError> {
+    let reach = point.instances_with(call, Action::ListAccess)?;
+    let id = point.principal(call, state, selector)?;
+    if !reach.includes(state.principal(id).and_then(|principal| principal.instance)) {
+        point.judge(call, Action::ListAccess)?;
+    }
+    Ok(id)
 }
 
 fn shown(state: &State<'_>, id: PrincipalId) -> Result<v1::Principal, ApiError> {

@@ -27,7 +27,7 @@ impl AccessService {
         let principal = {
             let snapshot = self.ctx.replica().state();
             let state = State(&*snapshot);
-            state.principal(selector.resolve(&state)?)
+            state.principal(point.principal(call, &state, &selector)?)
         };
         let principal = principal.ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
         let caller = who.caller().principal();

@@ -1,12 +1,14 @@
 //! RPCs for API tokens and sessions. A token's secret is returned once; the cluster stores only its hash.
 
 use super::AccessService;
+use super::principals::listed_principal;
 use crate::pagination::PageRequest;
+use conclave_core::access::AccessLookup;
 use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::may_request;
-use conclave_core::ids::{PrincipalId, TokenId};
+use conclave_core::ids::TokenId;
 use conclave_core::machine::command::{
     Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut,
 };
@@ -116,7 +118,7 @@ impl AccessService {
             .run_or_wait(mutation, &mut |preparation| {
                 Ok(Command::CreateToken(CreateToken {
                     token: id,
-                    principal: selector.resolve(&preparation.state)?,
+                    principal: preparation.principal(&selector)?,
                     hash,
                     ttl_ms: ttl_s * 1_000,
                     bound_certificate,
@@ -363,11 +365,14 @@ impl AccessService {
         };
         let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.ctx.fresh(call).await?;
-        point.judge(call, Action::ListAccess)?;
+        let reach = point.instances_with(call, Action::ListAccess)?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let of: Option<PrincipalId> = of.map(|selector| selector.resolve(&state)).transpose()?;
-        let wanted = point.view.tokens().filter(|token| of.is_none_or(|of| token.principal == of));
+        let of = of.map(|named| listed_principal(call, &point, &state, &named)).transpose()?;
+        let wanted = point.view.tokens().filter(|token| {
+            of.is_none_or(|of| token.principal == of)
+                && reach.includes(point.view.principal(token.principal).and_then(|it| it.instance))
+        });
         let (tokens, next_cursor) = page.select(wanted, |token| token.id.0);
         let tokens = tokens.into_iter().map(|token| render::token(&state, token)).collect();
         Ok(v1::ListTokensAnswer { tokens, next_cursor })

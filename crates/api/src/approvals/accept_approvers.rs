@@ -51,9 +51,13 @@ impl ApprovalsService {
         }
         let named = request.principals.iter().map(|name| validate::principal(name));
         let named = named.collect::<Result<Vec<_>, _>>()?;
+        // Take a read barrier so that a credential just created through another node is included.
+        let point = self.ctx.fresh(call).await?;
         let command = |state: &State<'_>, scope| {
-            let principals =
-                named.iter().map(|it| it.resolve(state)).collect::<Result<Vec<_>, _>>()?;
+            let principals = named
+                .iter()
+                .map(|it| point.principal(call, state, it))
+                .collect::<Result<Vec<_>, _>>()?;
             let mut entitlements = unaccepted(state, scope, self.ctx.local().now.rights_ms())?;
             let is_named = |it: &Entitlement| {
                 request.indexes.is_empty() || request.indexes.contains(&it.index)
@@ -66,8 +70,6 @@ impl ApprovalsService {
             }
             Ok(Command::AcceptApprovers(AcceptApprovers { scope, entitlements }))
         };
-        // Take a read barrier so that a credential just created through another node is included.
-        self.ctx.fresh(call).await?;
         self.change_policy::<rpc::AcceptApprovers>(call, request, &request.scope, &command).await
     }
 }

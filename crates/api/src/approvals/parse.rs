@@ -2,11 +2,11 @@
 
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalState;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions, SignGrant};
 use conclave_core::approvals::signing::{
     ApproverSignature, SSH_NAMESPACE, SignatureError, SigningRule,
 };
-use conclave_core::limits::GROUPS_PER_POLICY;
+use conclave_core::limits::{GRANT_USES, GROUPS_PER_POLICY};
 use conclave_formats::values::name::choose;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -36,7 +36,8 @@ pub fn approval_policy(
         _ => return Err(ApiError::field("actions", "specify a preset or actions, not both")),
     };
 
-    let has_quorum = present.is_some() || matches!(covered, CoveredActions::Preset(_));
+    let has_quorum =
+        present.is_some() || given.grant_uses != 0 || matches!(covered, CoveredActions::Preset(_));
     let starts_dual_control =
         covered.is_dual_control() && !present.as_ref().is_some_and(ApprovalPolicy::is_dual_control);
     let mut policy = match present {
@@ -76,10 +77,39 @@ pub fn approval_policy(
     let wanted = SigningRule::from_flags(given.signed || starts_dual_control, given.security_keys);
     policy.signing =
         if given.unsigned { SigningRule::Optional } else { policy.signing.max(wanted) };
+    if given.grant_uses != 0 || given.grant_for_s != 0 {
+        policy.sign_grant = Some(sign_grant(given, &policy)?);
+    }
     if given.life_s != 0 {
         policy.life_ms = crate::keys::parse_deletion_policy::millis("life_s", given.life_s)?;
     }
     Ok(policy)
+}
+
+/// Returns the grant of `policy` with the numbers that are `given`.
+fn sign_grant(
+    given: &v1::SetApprovalPolicyRequest,
+    policy: &ApprovalPolicy,
+) -> Result<SignGrant, ApiError> {
+    let present = policy.sign_grant.unwrap_or(SignGrant { uses: 0, life_ms: 0 });
+    let grant = SignGrant {
+        uses: if given.grant_uses == 0 { present.uses } else { given.grant_uses },
+        life_ms: match given.grant_for_s {
+            0 => present.life_ms,
+            seconds => seconds.saturating_mul(1_000),
+        },
+    };
+
+    if !GRANT_USES.contains(&grant.uses) {
+        return Err(ApiError::field("grant_uses", format!("must be 1 to {}", GRANT_USES.end())));
+    }
+    if !grant.is_valid() {
+        return Err(ApiError::field("grant_for_s", "must be from a second to an hour"));
+    }
+    if !policy.covers(Action::Sign) {
+        return Err(ApiError::field("grant_uses", "applies only to a policy on Sign"));
+    }
+    Ok(grant)
 }
 
 /// Parses an action that an approval policy can cover: one that changes state or uses a key.

@@ -1,8 +1,8 @@
 //! Listing, setting and removing approval policies.
 
 use super::{ApprovalsService, parse};
-use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
+use conclave_core::access::{AccessLookup, Resource};
 use conclave_core::approvals::PolicyInForce;
 use conclave_core::approvals::policy::ApprovalPolicy;
 use conclave_core::approvals::roster::ApproverRoster;
@@ -115,11 +115,14 @@ impl ApprovalsService {
                 Scope::Ring(..) => None,
             };
             let policy = Some(parse::approval_policy(request, present)?);
-            if request.existing_keys && !matches!(scope, Scope::Instance(_)) {
-                return Err(ApiError::field(
-                    "existing_keys",
-                    "applies only to an instance's policy",
-                ));
+            let is_instance = matches!(scope, Scope::Instance(_));
+            let misplaced = [
+                ("existing_keys", request.existing_keys && !is_instance, "an instance"),
+                ("exclusive", request.exclusive.is_some() && !is_instance, "an instance"),
+                ("grant_uses", request.grant_uses != 0 && !matches!(scope, Scope::Key(_)), "a key"),
+            ];
+            if let Some((field, _, owner)) = misplaced.into_iter().find(|(_, is, _)| *is) {
+                return Err(ApiError::field(field, format!("applies only to {owner}'s policy")));
             }
             if policy.as_ref().is_some_and(|policy| !policy.fits(scope)) {
                 let problem =
@@ -128,7 +131,18 @@ impl ApprovalsService {
                 return Err(ApiError::field("preset", problem).with_next(next));
             }
 
-            Ok(Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys }))
+            let is_exclusive =
+                matches!(scope, Scope::Instance(id) if state.exclusive_since(id).is_some());
+            let exclusive = request
+                .exclusive
+                .or(request.replace.then_some(false))
+                .filter(|new| *new != is_exclusive);
+            Ok(Command::SetApprovalPolicy(SetApprovalPolicy {
+                scope,
+                policy,
+                existing_keys,
+                exclusive,
+            }))
         };
         self.change_policy::<rpc::SetApprovalPolicy>(call, request, &request.scope, &command).await
     }
@@ -139,7 +153,8 @@ impl ApprovalsService {
         request: &v1::RemoveApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let command = |_: &State<'_>, scope| {
-            let remove = SetApprovalPolicy { scope, policy: None, existing_keys: None };
+            let remove =
+                SetApprovalPolicy { scope, policy: None, existing_keys: None, exclusive: None };
             Ok(Command::SetApprovalPolicy(remove))
         };
         self.change_policy::<rpc::RemoveApprovalPolicy>(call, request, &request.scope, &command)

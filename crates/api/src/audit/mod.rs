@@ -1,5 +1,6 @@
 //! The service `conclave.v1.Audit`: queries the audit logs of all nodes and merges the records by time.
 
+mod instance_report;
 mod report_data;
 
 use crate::handler_macro::handlers;
@@ -25,7 +26,8 @@ use conclave_service::audit::render::{self, records};
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::read_point::ViewAndTime;
+use conclave_service::request::principals::Reach;
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::selector::{self, InstanceSelector};
 use conclave_service::request::validate::{self, KeySelector};
 use conclave_service::time::timestamp;
@@ -61,7 +63,7 @@ impl AuditService {
         request: &v1::ListAuditRequest,
     ) -> Result<v1::ListAuditAnswer, ApiError> {
         let point = self.ctx.fresh(call).await?;
-        point.judge(call, Action::ReadAudit)?;
+        let request = &self.permitted(call, &point, request.clone())?;
         let search = self.search(call, &point, request)?;
 
         let mut page = cluster_search::search(&self.ctx, call, &search, Logs::All).await?;
@@ -105,8 +107,7 @@ impl AuditService {
         request: &v1::ReadAuditRequest,
     ) -> Result<v1::ReadAuditAnswer, ApiError> {
         let point = self.ctx.fresh(call).await?;
-        point.judge(call, Action::ReadAudit)?;
-        let filter = request.filter.clone().unwrap_or_default();
+        let filter = self.permitted(call, &point, request.filter.clone().unwrap_or_default())?;
         let search = self.search(call, &point, &filter)?;
         let start = match (request.only_new, request.from_heads) {
             (false, false) => Start::Oldest,
@@ -139,6 +140,42 @@ impl AuditService {
         })
     }
 
+    /// Authorizes a search. That of a team is limited to its instance.
+    fn permitted(
+        &self,
+        call: &CallContext,
+        point: &ViewAndTime,
+        filter: v1::ListAuditRequest,
+    ) -> Result<v1::ListAuditRequest, ApiError> {
+        let Reach::Instances(own) = point.instances_with(call, Action::ReadAudit)? else {
+            return Ok(filter);
+        };
+        // An export asks for them, and must not pass for the whole log.
+        if filter.anchors {
+            point.judge(call, Action::ReadAudit)?;
+        }
+
+        let instance = match &filter.instance[..] {
+            "" => point.own_instance(call, &own)?,
+            text => {
+                let named = selector::instance("instance", text)?;
+                let found = point.instance(Some(&named)).filter(|id| own.contains(id));
+                found.ok_or_else(|| AccessTarget::Instance(&named).missing(call))?
+            }
+        };
+
+        // An empty result would show that another team has this alias.
+        if let Some(key) = validate::optional_key(&filter.key)?
+            && !matches!(key, KeySelector::Id(_))
+        {
+            let found = point.key(call, &State(&*self.ctx.replica().state()), &key);
+            if found.is_none_or(|found| found.instance != instance) {
+                return Err(AccessTarget::Key(&key).missing(call));
+            }
+        }
+        Ok(v1::ListAuditRequest { instance: instance.to_string(), ..filter })
+    }
+
     fn search(
         &self,
         call: &CallContext,
@@ -149,17 +186,14 @@ impl AuditService {
         let state = State(&*snapshot);
         let principal = match &request.principal[..] {
             "" => None,
-            name => Some(validate::principal(name)?.resolve(&state)?),
+            name => Some(point.principal(call, &state, &validate::principal(name)?)?),
         };
         let key = match validate::optional_key(&request.key)? {
             // Do not look the id up: audit records outlive a purged key.
             Some(KeySelector::Id(id)) => Some(id),
             Some(alias) => {
                 let found = point.key(call, &state, &alias);
-                let missing = || {
-                    conclave_service::request::read_point::AccessTarget::Key(&alias).missing(call)
-                };
-                Some(found.ok_or_else(missing)?.id)
+                Some(found.ok_or_else(|| AccessTarget::Key(&alias).missing(call))?.id)
             }
             None => None,
         };

@@ -49,12 +49,23 @@ impl AuditService {
         let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ReadAudit)?;
 
-        let keyspace = point.view.seal().ok_or_else(ApiError::not_initialized)?.keyspace;
         let instance = call
             .instance
             .as_ref()
             .map(|named| self.instance_with_history(call, &point, named))
             .transpose()?;
+        self.report_page(call, &point, instance, request).await
+    }
+
+    /// Reads a page without authorizing the caller. Even with an `instance`, some pages cover the whole cluster.
+    pub(super) async fn report_page(
+        &self,
+        call: &CallContext,
+        point: &ViewAndTime,
+        instance: Option<InstanceId>,
+        request: &v1::ReadReportDataRequest,
+    ) -> Result<Page, ApiError> {
+        let keyspace = point.view.seal().ok_or_else(ApiError::not_initialized)?.keyspace;
         let part = ReportPart::try_from(request.part)
             .map_err(|_| ApiError::field("part", "expected a value of `ReportPart`"))?;
 
@@ -63,8 +74,8 @@ impl AuditService {
         let page = match part {
             ReportPart::Unspecified => Page::default(),
             ReportPart::Changes => self.change_page(number_in(&request.after)?).await?,
-            ReportPart::Exports => self.export_page(call, &point, instance, request).await?,
-            ReportPart::Holders => self.holder_page(&point, instance, request).await?,
+            ReportPart::Exports => self.export_page(call, point, instance, request).await?,
+            ReportPart::Holders => self.holder_page(point, instance, request).await?,
             ReportPart::Keys => self.state_page(instance, request, keys).await?,
             ReportPart::Bindings => self.state_page(instance, request, bindings).await?,
             ReportPart::Groups => self.state_page(instance, request, group_members).await?,

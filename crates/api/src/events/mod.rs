@@ -4,10 +4,10 @@ pub mod parse;
 
 use crate::handler_macro::handlers;
 use crate::pagination::PageRequest;
+use conclave_core::access::Authenticated;
 use conclave_core::access::roles::Action;
-use conclave_core::access::{Authenticated, Resource};
 use conclave_core::events::model::{NotificationDestination, SubscriptionRecord};
-use conclave_core::events::{NotificationRecipient, has_own_role, may_know_of};
+use conclave_core::events::{MANAGES_TEAM, NotificationRecipient, has_own_role, may_know_of};
 use conclave_core::ids::{PrincipalId, RecipientId};
 use conclave_core::machine::command::{AddSubscription, Command, RemoveSubscription};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
@@ -31,6 +31,7 @@ use conclave_service::request::mutation::{
 };
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
+use conclave_service::request::selector;
 use conclave_service::time::timestamp;
 use std::sync::Arc;
 
@@ -50,7 +51,7 @@ conclave_proto::events_calls! { handlers Events for EventsService, into_inner }
 
 /// The validated destination of a new subscription: a webhook with its host name, or a mail address.
 enum SubscriptionDestination {
-    Webhook(Webhook, String),
+    Webhook { webhook: Webhook, host: String, is_chat: bool },
     Mail(String),
 }
 
@@ -76,11 +77,24 @@ impl EventsService {
             _ => None,
         };
         let idempotency = call.idempotency_key::<rpc::AddSubscription>(&request)?;
-        let v1::AddSubscriptionRequest { name, to, events, .. } = request;
+        let v1::AddSubscriptionRequest { name, to, events, instance, .. } = request;
+        let team = (!instance.is_empty())
+            .then(|| selector::instance("instance", &instance))
+            .transpose()?;
         // Authorize first, so that unauthorized callers cannot make this node resolve host names.
         let point = self.ctx.fresh(call).await?;
         let owner = point.judge(call, Action::Status)?.caller().principal();
-        if !has_own_role(&State(&*self.ctx.replica().state()), owner, point.now) {
+        let mut instance = None;
+        if let Some(team) = &team {
+            let state = self.ctx.replica().state();
+            point.authorize_on(
+                call,
+                MANAGES_TEAM,
+                &State(&*state),
+                AccessTarget::Instance(team),
+            )?;
+            instance = Some(point.within_named(call, Some(team))?);
+        } else if !has_own_role(&State(&*self.ctx.replica().state()), owner, point.now) {
             let message = "a subscription requires a role of your own; your roles come only from the groups in your token";
             let next = "ask an Administrator to bind a role to your principal";
             return Err(ApiError::new(Reason::PermissionDenied, message, next));
@@ -88,8 +102,13 @@ impl EventsService {
         parse::subscription(&name)?;
         let topics = parse::topics(&events)?;
         let state = self.ctx.replica().state();
-        let unknown =
-            topics.iter().find(|it| !may_know_of(&State(&*state), owner, **it, point.now));
+        if let Some(topic) = topics.iter().find(|it| team.is_some() && it.is_about_the_cluster()) {
+            let problem = format!("{} is no event of an instance", topic.name());
+            return Err(ApiError::field("events", problem));
+        }
+        let may_know =
+            |topic| team.is_some() || may_know_of(&State(&*state), owner, topic, point.now);
+        let unknown = topics.iter().find(|it| !may_know(**it));
         if let Some(topic) = unknown {
             let message = format!("your roles do not permit subscribing to {}", topic.name());
             let next = "omit that event, or ask an Administrator for a role";
@@ -107,9 +126,10 @@ impl EventsService {
                     SubscriptionDestination::Mail(address) => {
                         NotificationDestination::Mail(address.clone())
                     }
-                    SubscriptionDestination::Webhook(webhook, host) => {
+                    SubscriptionDestination::Webhook { webhook, host, is_chat } => {
                         NotificationDestination::Webhook {
                             host: host.clone(),
+                            is_chat: is_chat.then_some(true),
                             wrapped: self.key_use.with_wrapping(
                                 preparation.point,
                                 None,
@@ -121,7 +141,7 @@ impl EventsService {
                     }
                 };
                 let (name, topics) = (name.clone(), topics.clone());
-                Ok(Command::AddSubscription(AddSubscription { id, name, to, topics }))
+                Ok(Command::AddSubscription(AddSubscription { id, name, to, topics, instance }))
             })
             .await?;
         self.answer(call, &done, &name).await
@@ -148,7 +168,11 @@ impl EventsService {
                 Ok(SubscriptionDestination::Mail(address))
             }
             Some(To::Webhook(_)) => {
-                let webhook = webhook.unwrap_or_default();
+                let mut webhook = webhook.unwrap_or_default();
+                if webhook.chat && webhook.secret.is_empty() {
+                    // Chat services check no signature. Their URL is the secret.
+                    webhook.secret = parse::random_secret(&*self.entropy);
+                }
                 let (secret, host) = parse::webhook(&webhook.url, &webhook.secret)?;
                 let _slot = self.ctx.webhook_checks.acquire(owner).await.ok_or_else(|| {
                     let message = "too many of your webhooks are waiting to be checked";
@@ -164,7 +188,8 @@ impl EventsService {
                         "ask an operator to add the destination to notice.allow in the node configuration",
                     )
                 })?;
-                Ok(SubscriptionDestination::Webhook(Webhook::new(&webhook.url, secret), host))
+                let (is_chat, webhook) = (webhook.chat, Webhook::new(&webhook.url, secret));
+                Ok(SubscriptionDestination::Webhook { webhook, host, is_chat })
             }
             _ => Err(ApiError::field("to", "specify `webhook` or `email`")),
         }
@@ -229,7 +254,8 @@ impl EventsService {
         let who = point.judge(call, Action::Status)?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let seen = state.subscriptions().into_iter().filter(|it| is_seen(&point, &who, it));
+        let (own, held) = (who.caller().principal(), point.held(&who));
+        let seen = state.subscriptions().into_iter().filter(|it| it.is_managed_by(own, &held));
         let (seen, next_cursor) = page.select(seen, |subscription| subscription.id.0);
         Ok(v1::ListSubscriptionsAnswer {
             next_cursor,
@@ -264,7 +290,7 @@ impl EventsService {
     }
 }
 
-/// Finds a subscription by `NAME` or `OWNER/NAME`. A bare name prefers the caller's own subscription.
+/// Finds a subscription by `NAME` or `OWNER/NAME`. A bare name prefers the caller's own.
 fn find(
     state: &State<'_>,
     point: &ViewAndTime,
@@ -272,27 +298,30 @@ fn find(
     given: &str,
 ) -> Result<SubscriptionRecord, ApiError> {
     let (owner, name) =
-        given.split_once('/').map_or((None, given), |(owner, name)| (Some(owner), name));
+        given.rsplit_once('/').map_or((None, given), |(owner, name)| (Some(owner), name));
+    let (own, held) = (who.caller().principal(), point.held(who));
     let mut found = state.subscriptions_named(name);
-    found.retain(|it| is_seen(point, who, it));
-    let own = who.caller().principal();
+    found.retain(|it| it.is_managed_by(own, &held));
+
+    let owner_of = |it: &SubscriptionRecord| match it.instance.and_then(|id| state.instance(id)) {
+        Some(instance) => format!("instance:{}", instance.name),
+        None => render::name_of(&point.view, it.owner),
+    };
+    let is_own = |it: &SubscriptionRecord| it.instance.is_none() && it.owner == own;
     match owner {
-        Some(owner) => found.retain(|it| point.view.principal_named(owner) == Some(it.owner)),
-        None if found.iter().any(|it| it.owner == own) => found.retain(|it| it.owner == own),
+        Some(owner) => found.retain(|it| owner_of(it) == owner),
+        None if found.iter().any(is_own) => found.retain(is_own),
         None => {}
     }
-    if found.len() > 1 {
-        let several =
-            format!("several principals have a subscription named {name}; specify OWNER/{name}");
+
+    if let [first, _, ..] = &found[..] {
+        let several = format!(
+            "several subscriptions are named {name}; specify OWNER/{name}, such as {}/{name}",
+            owner_of(first)
+        );
         return Err(ApiError::field("name", several));
     }
     found.pop().ok_or_else(|| ApiError::not_found(ObjectKind::Subscription, given))
-}
-
-/// Returns whether the caller may view, test and remove a subscription.
-fn is_seen(point: &ViewAndTime, who: &Authenticated, record: &SubscriptionRecord) -> bool {
-    let manages = || point.held(who).permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
-    record.owner == who.caller().principal() || manages()
 }
 
 fn shown(state: &State<'_>, point: &ViewAndTime, record: SubscriptionRecord) -> v1::Subscription {
@@ -311,6 +340,11 @@ fn shown(state: &State<'_>, point: &ViewAndTime, record: SubscriptionRecord) -> 
     let failing = told.as_ref().and_then(|told| told.failing.clone());
     v1::Subscription {
         name: record.name,
+        instance: record
+            .instance
+            .and_then(|id| state.instance(id))
+            .map(|it| it.name)
+            .unwrap_or_default(),
         owner: render::name_of(&point.view, record.owner),
         webhook,
         email,

@@ -2,6 +2,7 @@
 
 use conclave_core::events::topic::Topic;
 use conclave_core::limits::URL_BYTES;
+use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_crypto::SecretBytes;
 use conclave_crypto::identity::webhook::SECRET_BYTES;
 use conclave_formats::names;
@@ -64,4 +65,10 @@ pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiErro
         ApiError::field("webhook.secret", allowed)
     })?;
     Ok((bytes, host.to_owned()))
+}
+
+/// Returns a signing secret for a webhook whose receiver checks none.
+pub(super) fn random_secret(entropy: &dyn Entropy) -> String {
+    let bytes = [random_uuid(entropy).into_bytes(), random_uuid(entropy).into_bytes()].concat();
+    format!("{SECRET_PREFIX}{}", BASE64.encode(&bytes))
 }

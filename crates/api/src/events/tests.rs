@@ -103,9 +103,9 @@ async fn run_for(cluster: &FakeCluster, seconds: u64) {
 
 fn hook(url: &str) -> v1::AddSubscriptionRequest {
     let secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".to_owned();
-    let to = Some(To::Webhook(v1::Webhook { url: url.to_owned(), secret }));
+    let to = Some(To::Webhook(v1::Webhook { url: url.to_owned(), secret, chat: false }));
     let (request_id, name) = (request_id(), "hook".to_owned());
-    v1::AddSubscriptionRequest { request_id, name, to, events: Vec::new() }
+    v1::AddSubscriptionRequest { request_id, name, to, ..Default::default() }
 }
 
 async fn toggle(admin: &TestCaller, key: &str, times: usize) {
@@ -209,6 +209,7 @@ async fn a_failing_webhook_is_reported_and_delays_no_other_recipient() {
     let keys = v1::AddSubscriptionRequest {
         request_id: request_id(),
         name: "keys".to_owned(),
+        instance: String::new(),
         to: Some(To::Email("keys@shop.example".to_owned())),
         events: vec!["key.state_changed".to_owned()],
     };

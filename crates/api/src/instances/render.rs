@@ -38,6 +38,7 @@ pub(crate) fn instance(
             held: closing.is_held(),
         }),
         closing_warning: String::new(),
+        login_prefixes: record.login_prefixes.iter().flatten().cloned().collect(),
         quota: record
             .quota
             .map(|Quota { keys, calls_per_second }| v1::Quota { keys, calls_per_second }),
@@ -68,6 +69,7 @@ pub(crate) fn ring(view: &StateView, record: &RingRecord) -> v1::KeyRing {
             .instance(record.instance)
             .map_or_else(|| record.instance.to_string(), |instance| instance.name.clone()),
         keys: record.keys,
+        defaults: record.defaults.map(super::defaults::render),
         created_at: Some(timestamp(record.created_at_ms)),
         created_by: name_of(view, record.created_by),
     }

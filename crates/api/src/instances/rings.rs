@@ -1,11 +1,12 @@
-//! RPCs that create, delete and list key rings.
+//! RPCs on key rings.
 
-use super::{InstancesService, render};
+use super::{InstancesService, defaults, render};
 use crate::pagination::PageRequest;
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::RingId;
-use conclave_core::machine::command::{Command, CreateRing, DeleteRing};
+use conclave_core::instances::model::KeyDefaults;
+use conclave_core::machine::command::{Command, CreateRing, DeleteRing, SetRingDefaults};
 use conclave_core::machine::outcome::Effect;
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::ports::replica::AppliedStateRecords;
@@ -13,7 +14,7 @@ use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
-use conclave_service::request::mutation::{Mutation, unexpected_effect};
+use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector;
 use conclave_service::request::visibility::Visibility;
@@ -36,6 +37,44 @@ impl InstancesService {
                 Ok(Command::CreateRing(CreateRing { id, instance, name: name.clone() }))
             })
             .await?;
+        self.ring_answer(call, done, Some(id)).await
+    }
+
+    pub(super) async fn set_key_ring_defaults(
+        &self,
+        call: &CallContext,
+        request: &v1::SetKeyRingDefaultsRequest,
+    ) -> Result<v1::KeyRingAnswer, ApiError> {
+        let idempotency = call.idempotency_key::<rpc::SetKeyRingDefaults>(request)?;
+        if request.ring.is_empty() {
+            return Err(ApiError::field("ring", "a key ring ID (UUID) or name is required"));
+        }
+        let selector = selector::ring(&request.ring)?;
+        let given = request.defaults.clone().unwrap_or_default();
+        defaults::changed(KeyDefaults::default(), &given)?;
+
+        // What the request omits comes from the state, which must have every change that was made before it.
+        self.ctx.fresh(call).await?;
+        let (action, on) = (Action::SetKeyPolicy, AccessTarget::Ring(&selector));
+        let done = self
+            .mutations
+            .run(Mutation { call, idempotency, action, on }, &mut |preparation| {
+                let (instance, ring) = preparation.ring(&selector)?;
+                let present = preparation.state.ring(instance, ring).and_then(|it| it.defaults);
+                let defaults = defaults::changed(present.unwrap_or_default(), &given)?;
+                Ok(Command::SetRingDefaults(SetRingDefaults { instance, ring, defaults }))
+            })
+            .await?;
+        self.ring_answer(call, done, None).await
+    }
+
+    /// `made` is the ID that this call gives a new key ring.
+    async fn ring_answer(
+        &self,
+        call: &CallContext,
+        done: AppliedMutation,
+        made: Option<RingId>,
+    ) -> Result<v1::KeyRingAnswer, ApiError> {
         let Effect::Ring { instance, ring } = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let record = State(&*snapshot).ring(instance, ring);
@@ -43,7 +82,7 @@ impl InstancesService {
             // `None` if the key ring has been deleted in the meantime.
             ring: record.map(|record| render::ring(&self.ctx.view.load(), &record)),
             log_index: done.index,
-            replayed: done.replayed && ring != id,
+            replayed: done.replayed && made != Some(ring),
         })
     }
 

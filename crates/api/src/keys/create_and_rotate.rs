@@ -5,7 +5,9 @@ use super::{KeysService, metadata, parse_deletion_policy, parse_options};
 use crate::access::parse_document::NewDocument;
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
+use conclave_core::feature_levels::SAFE_DEFAULTS;
 use conclave_core::ids::KeyId;
+use conclave_core::instances::model::KeyDefaults;
 use conclave_core::keys::model::{ImportExportFlags, KeyRecord};
 use conclave_core::keys::use_purpose::sha256;
 use conclave_core::machine::command::{Command, CreateKey, KeyPairPart, RotateKey};
@@ -86,6 +88,11 @@ impl KeysService {
             request.exportable || algorithm == Algorithm::Secret,
         );
         let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
+        // The clients of other products expect the algorithms of those.
+        let follows_ring = request.algorithm.is_empty()
+            && !imported
+            && transit.is_none()
+            && !call.is_of_other_product();
         let key = KeyId(key_uuid(&*self.ctx.clock, &*self.entropy));
         let done = self
             .with_material(mutation, given.as_ref(), None, &|preparation, material| {
@@ -95,6 +102,13 @@ impl KeysService {
                 }
                 let in_home_ring = *ring.split().1 == RingSelector::Home;
                 let (instance, ring) = preparation.ring(&ring)?;
+                let follows_ring =
+                    follows_ring && preparation.point.view.feature_level() >= SAFE_DEFAULTS;
+                let defaults = follows_ring
+                    .then(|| preparation.state.ring(instance, ring)?.defaults)
+                    .flatten();
+                let algorithm = defaults.map_or(algorithm, KeyDefaults::new_algorithm);
+
                 let features = transit.map(|it| it.features).filter(|_| given.is_none());
                 let material = material(algorithm)?.sized_for(&*self.entropy, features);
                 let material = self.key_use.wrap(preparation.point, key, first, &material)?;
@@ -106,6 +120,9 @@ impl KeysService {
                 }
                 if given.as_ref().is_some_and(|it| it.is_public) {
                     options.get_or_insert_default().public_only = Some(true);
+                }
+                if follows_ring {
+                    options.get_or_insert_default().has_ring_algorithm = Some(true);
                 }
                 if in_home_ring {
                     options.get_or_insert_default().in_home_ring = Some(true);

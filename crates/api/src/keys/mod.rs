@@ -17,7 +17,7 @@ mod new_material;
 mod objects;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
-mod parse_settings;
+pub(crate) mod parse_settings;
 mod publication;
 mod read;
 mod renewal;

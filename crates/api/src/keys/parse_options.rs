@@ -33,6 +33,7 @@ pub(super) fn key_options(
         public_only: None,
         access_policy: None,
         in_home_ring: None,
+        has_ring_algorithm: None,
         object: None,
         max_versions: (given.max_versions > 0)
             .then(|| version_limit(given.max_versions))

@@ -29,11 +29,11 @@ pub(super) fn usage_limit(given: v1::UsageLimit, present: Option<UsageLimit>) ->
     UsageLimitChange { uses, rotates: kept.unwrap_or(!given.refuses) }
 }
 
-pub(super) fn cache_age_s(age_s: u32) -> Result<u32, ApiError> {
+pub(crate) fn cache_age_s(age_s: u32) -> Result<u32, ApiError> {
     validate::number("max_cache_age_s", age_s, 0, &(0..=MAX_CACHE_AGE_S))
 }
 
-pub(super) fn message_format(number: u32) -> Result<MessageFormat, ApiError> {
+pub(crate) fn message_format(number: u32) -> Result<MessageFormat, ApiError> {
     MessageFormat::from_number(number)
         .ok_or_else(|| ApiError::field("message_format", "must be 1 or 2"))
 }

@@ -5,6 +5,7 @@ use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty};
 use crate::io::{table, text_file};
+use crate::options::narrowing;
 use conclave_client::v1;
 use conclave_client::v1::add_subscription_request::To;
 use conclave_conventions::exit;
@@ -18,6 +19,8 @@ use serde_json::{Value, json};
 #[derive(Debug, Subcommand)]
 pub enum NotifySubcommand {
     /// Subscribe a webhook or an email address to the events that you have permission to see
+    ///
+    /// With --instance, the subscription belongs to that instance's team. It gets the instance's events, and stays when you leave.
     Add(AddSubscriptionArgs),
     /// List your subscriptions and their pending events; an Administrator sees all subscriptions
     List,
@@ -29,7 +32,7 @@ pub enum NotifySubcommand {
 
 /// Arguments of `notify add`.
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("to").required(true).args(["webhook", "email"]))]
+#[command(group = clap::ArgGroup::new("to").required(true).args(["webhook", "chat", "email"]))]
 pub struct AddSubscriptionArgs {
     /// Name of the subscription: 1 to 64 characters of a-z 0-9 . _ @ -
     name: String,
@@ -37,8 +40,11 @@ pub struct AddSubscriptionArgs {
     #[arg(long, value_name = "URL", requires = "secret_file")]
     webhook: Option<String>,
     /// File containing the webhook signing secret: whsec_ followed by 24 to 64 random bytes in base64
-    #[arg(long, value_name = "FILE", requires = "webhook", conflicts_with = "email")]
+    #[arg(long, value_name = "FILE", requires = "webhook", conflicts_with_all = ["chat", "email"])]
     secret_file: Option<PathBuf>,
+    /// File with the URL of an incoming webhook of Slack, Mattermost or Teams. That URL is a secret
+    #[arg(long, value_name = "FILE")]
+    chat: Option<PathBuf>,
     /// Email address
     #[arg(long, value_name = "ADDRESS")]
     email: Option<String>,
@@ -50,8 +56,17 @@ pub struct AddSubscriptionArgs {
 /// The subscription that a verb is about.
 #[derive(Debug, Args)]
 pub struct SubscriptionNameArg {
-    /// Name of the subscription; OWNER/NAME if several principals use that name
+    /// Name of the subscription; OWNER/NAME if several have that name
     name: String,
+}
+
+impl SubscriptionNameArg {
+    /// A typed `--instance` is the owner, so that the command cannot meet another subscription of that name.
+    fn full_name(self, globals: &GlobalArgs) -> String {
+        let team = narrowing::typed_or_warn(globals, "your own subscription comes first");
+        let owner = team.map(|team| format!("instance:{team}/")).unwrap_or_default();
+        format!("{owner}{}", self.name.trim_start_matches(&owner))
+    }
 }
 
 pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResult {
@@ -64,11 +79,13 @@ pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResu
             let json = json!({"subscriptions": subscriptions, "log_index": answer.log_index});
             return Ok(CommandOutput::new(json, list_text(&answer.subscriptions)));
         }
-        NotifySubcommand::Test(SubscriptionNameArg { name }) => {
+        NotifySubcommand::Test(subscription) => {
+            let name = subscription.full_name(globals);
             return Ok(tested(&name, &client.test_subscription(&name).await?));
         }
-        NotifySubcommand::Add(args) => client.add_subscription(request(request_id, args)?).await?,
-        NotifySubcommand::Remove(SubscriptionNameArg { name }) => {
+        NotifySubcommand::Add(args) => client.add_subscription(request(args, globals)?).await?,
+        NotifySubcommand::Remove(subscription) => {
+            let name = subscription.full_name(globals);
             client.remove_subscription(v1::RemoveSubscriptionRequest { request_id, name }).await?
         }
     };
@@ -81,22 +98,41 @@ pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResu
 }
 
 fn request(
-    request_id: String,
     args: AddSubscriptionArgs,
+    globals: &GlobalArgs,
 ) -> Result<v1::AddSubscriptionRequest, CliError> {
-    let AddSubscriptionArgs { name, webhook, secret_file, email, events } = args;
-    let to = match (webhook, secret_file, email) {
-        (Some(url), Some(file), _) => {
+    let AddSubscriptionArgs { name, webhook, secret_file, chat, email, events } = args;
+    let to = match (webhook.zip(secret_file), chat, email) {
+        (Some((url, file)), _, _) => {
             let next = "create a secret: echo whsec_$(openssl rand -base64 32)";
             let secret = find_webhook_secret(&text_file::read(&file)?)
                 .map_err(|error| text_file::invalid(&file, error, next))?
                 .to_string();
-            Some(To::Webhook(v1::Webhook { url, secret }))
+            Some(To::Webhook(v1::Webhook { url, secret, chat: false }))
+        }
+        (_, Some(file), _) => {
+            let only_word = |text: &str| {
+                let url = Some(text.trim())
+                    .filter(|url| url.starts_with("http") && !url.contains(char::is_whitespace));
+                url.map(str::to_owned).ok_or(())
+            };
+            let text = text_file::read(&file)?;
+            let url = text.parse_exact(only_word).map_err(|()| {
+                text_file::invalid(
+                    &file,
+                    text.missing("URL"),
+                    "save only the webhook's URL in the file",
+                )
+            })?;
+            Some(To::Webhook(v1::Webhook { url, secret: String::new(), chat: true }))
         }
         (_, _, Some(address)) => Some(To::Email(address)),
         _ => None,
     };
-    Ok(v1::AddSubscriptionRequest { request_id, name, to, events })
+    let instance =
+        narrowing::typed_or_warn(globals, "the subscription is your own").unwrap_or_default();
+    let (request_id, instance) = (globals.request_id(), instance.to_owned());
+    Ok(v1::AddSubscriptionRequest { request_id, name, to, events, instance })
 }
 
 fn tested(name: &str, answer: &v1::TestSubscriptionAnswer) -> CommandOutput {
@@ -115,6 +151,7 @@ fn shown_json(subscription: &v1::Subscription) -> Value {
     json!({
         "name": subscription.name,
         "owner": subscription.owner,
+        "instance": text_json(&subscription.instance),
         "webhook": text_json(&subscription.webhook),
         "email": text_json(&subscription.email),
         "events": subscription.events,
@@ -137,7 +174,10 @@ fn list_text(subscriptions: &[v1::Subscription]) -> String {
         let state = if subscription.why.is_empty() { "ok" } else { &subscription.why };
         [
             subscription.name.clone(),
-            subscription.owner.clone(),
+            match &subscription.instance[..] {
+                "" => subscription.owner.clone(),
+                team => format!("instance:{team}"),
+            },
             to.clone(),
             events,
             subscription.waiting.to_string(),
@@ -164,7 +204,7 @@ mod tests {
             ..Default::default()
         };
         let expected = json!({
-            "name": "hook", "owner": "app", "webhook": "hooks.example", "email": null,
+            "name": "hook", "owner": "app", "instance": null, "webhook": "hooks.example", "email": null,
             "events": [], "created_at": null, "waiting": 3, "missed_at": null,
             "failing_since": "2026-11-21T10:00:00Z", "why": "it answers 500",
         });

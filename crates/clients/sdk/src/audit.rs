@@ -41,4 +41,15 @@ impl Client {
     ) -> Result<v1::ReadReportDataAnswer, Error> {
         self.call_as::<rpc::ReadReportData>(RetryKind::LongRead, request).await
     }
+
+    /// Has a node compute the report of the client's instance, for which the role Auditor on that instance is enough.
+    ///
+    /// # Errors
+    /// As for [`Client::list_audit`].
+    pub async fn get_instance_report(
+        &self,
+        request: v1::GetInstanceReportRequest,
+    ) -> Result<v1::GetInstanceReportAnswer, Error> {
+        self.call_as::<rpc::GetInstanceReport>(RetryKind::LongRead, request).await
+    }
 }

@@ -67,6 +67,18 @@ impl Client {
         /// [common error](crate#common-errors).
         fn create_key_ring(KeyRingRequest) -> KeyRingAnswer = change(CreateKeyRing);
 
+        /// Changes the settings that new keys get from a key ring.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `APPROVAL_REQUIRED`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn set_key_ring_defaults(SetKeyRingDefaultsRequest) -> KeyRingAnswer = change(SetKeyRingDefaults);
+
+        /// Onboards the people of a team and changes its login prefixes, in one step.
+        ///
+        /// # Errors
+        /// As for [`Client::onboard_principal`].
+        fn onboard_team(OnboardTeamRequest) -> OnboardTeamAnswer = change(OnboardTeam);
+
         /// Deletes a key ring that contains no live keys. With `force`, its destroyed keys move to the ring `default`.
         ///
         /// # Errors

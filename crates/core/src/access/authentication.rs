@@ -6,7 +6,7 @@ use super::grant::Subject;
 use super::login::{Login, LoginKind};
 use super::model::{BindingRecord, PrincipalRecord, SessionConstraints, TokenRecord};
 use super::resource::Resource;
-use crate::ids::{ApprovalId, PrincipalId, TokenId};
+use crate::ids::{ApprovalId, InstanceId, PrincipalId, TokenId};
 use crate::machine::outcome::Refusal;
 use crate::mutants::Mutant;
 use crate::state::State;
@@ -25,6 +25,12 @@ pub trait AccessLookup {
     fn has_issuer(&self, name: &str) -> bool;
     /// The log index at which a JWT issuer was last added after a removal.
     fn issuer_added_again_at(&self, name: &str) -> Option<u64>;
+    /// The log index at which the settings of a JWT issuer last changed.
+    fn issuer_changed_at(&self, name: &str) -> Option<u64>;
+    /// The log index since which the policy of an instance is [exclusive](super::exclusive).
+    fn exclusive_since(&self, instance: InstanceId) -> Option<u64>;
+    /// The log indexes of a principal's roles and credentials that an instance has accepted.
+    fn accepted_in(&self, instance: InstanceId, principal: PrincipalId) -> BTreeSet<u64>;
     /// The seal generation, a counter that increases each time the cluster is sealed.
     fn generation(&self) -> u64;
     /// Whether certificates whose public key has this SHA-256 hash are revoked.
@@ -59,6 +65,18 @@ impl AccessLookup for State<'_> {
 
     fn issuer_added_again_at(&self, name: &str) -> Option<u64> {
         self.issuer(name)?.added_again_at
+    }
+
+    fn issuer_changed_at(&self, name: &str) -> Option<u64> {
+        self.issuer(name)?.changed_at
+    }
+
+    fn exclusive_since(&self, instance: InstanceId) -> Option<u64> {
+        self.instance(instance)?.exclusive_since
+    }
+
+    fn accepted_in(&self, instance: InstanceId, principal: PrincipalId) -> BTreeSet<u64> {
+        self.accepted(instance.0, principal).0
     }
 
     fn has_issuer(&self, name: &str) -> bool {
@@ -103,6 +121,8 @@ pub(super) enum RightsInEffect {
     Suspended,
     /// Those of an Administrator, for one command that [`crate::approvals::removal::authority`] covers.
     Administrator,
+    /// Those of an Administrator, to request [a role for itself](crate::approvals::own_role).
+    AskingForRole,
 }
 
 impl RightsInEffect {
@@ -124,6 +144,15 @@ impl Authenticated {
     /// Returns the same caller with the rights of an Administrator.
     pub(crate) fn acting_as_administrator(&self) -> Self {
         Self { rights: RightsInEffect::Administrator, ..self.clone() }
+    }
+
+    /// Returns the same caller with the right to request a role for itself.
+    pub(crate) fn asking_for_role(&self) -> Self {
+        Self { rights: RightsInEffect::AskingForRole, ..self.clone() }
+    }
+
+    pub(crate) fn is_asking_for_role(&self) -> bool {
+        self.rights == RightsInEffect::AskingForRole
     }
 
     /// The caller.
@@ -194,8 +223,10 @@ pub fn authenticate(
         }
         who.rights = RightsInEffect::of(&record);
         who.groups.clone_from(&record.groups);
+        // An issuer's groups can have roles in any instance, so a service is in none of them.
         if let Some(CredentialRef::Subject { groups, .. }) =
             who.credential().map(CredentialRef::origin)
+            && !record.is_service()
         {
             let asserted = groups.clone();
             who.groups.extend(asserted);
@@ -228,8 +259,9 @@ pub(crate) fn on_behalf(
     let found = found.ok_or(Refusal::CredentialInvalid)?;
 
     let rights = RightsInEffect::of(&found);
+    let is_person = !found.is_service();
     let mut groups = found.groups;
-    groups.extend(asserted.iter().cloned());
+    groups.extend(asserted.iter().filter(|_| is_person).cloned());
     let caller = Caller::Principal { principal, credential: CredentialRef::Approval(approval) };
     Ok(Authenticated { caller, session: None, groups, rights })
 }

@@ -2,13 +2,15 @@
 
 use super::authentication::{AccessLookup, Authenticated, RightsInEffect};
 use super::caller::Caller;
+use super::exclusive::Exclusion;
 use super::grant::{Scope, Subject};
 use super::model::BindingRecord;
 use super::resource::Resource;
 use super::restriction::{ContextCondition, Restriction, Rights};
 use super::roles::{Action, Role};
+use crate::approvals::entitlement::Entitlement;
 use crate::ids::PrincipalId;
-use crate::machine::outcome::{Refusal, RestrictionProblem};
+use crate::machine::outcome::{Refusal, RestrictionProblem, TeamProblem};
 use std::collections::BTreeSet;
 
 /// Proof that a role of the caller permits `action` on a resource. Only this module makes one.
@@ -109,7 +111,63 @@ pub fn authorize_in_context(
     if !check.holds_here {
         subjects().for_each(|it| facts.each_binding(&it, &mut |it| check.see_current(it, now_ms)));
     }
-    check.verdict()
+    let authorized = check.verdict()?;
+
+    match Exclusion::of(facts, action, on, principal) {
+        None => Ok(authorized),
+        Some(exclusion) => authorize_accepted(who, &exclusion, authorized, meets, now_ms),
+    }
+}
+
+/// Repeats the check of a key use in an instance with an exclusive policy, without what that has not accepted.
+#[cold]
+fn authorize_accepted(
+    who: &Authenticated,
+    exclusion: &Exclusion<'_>,
+    Authorized { action, on, .. }: Authorized,
+    meets: ContextCheck<'_>,
+    now_ms: u64,
+) -> Result<Authorized, Refusal> {
+    if let Some(lacking) = who.credential().and_then(|shown| exclusion.of_call(shown).pop()) {
+        return Err(not_accepted(lacking));
+    }
+
+    exclusion.check_bindings(who.groups(), PermissionCheck::of(action, on, meets), now_ms)
+}
+
+impl Exclusion<'_> {
+    /// Whether the principal's accepted bindings permit a key use, whichever credential it has.
+    pub fn leaves_use(
+        &self,
+        action: Action,
+        on: Resource,
+        meets: ContextCheck<'_>,
+        now_ms: u64,
+    ) -> bool {
+        self.check_bindings(&self.who.groups, PermissionCheck::of(action, on, meets), now_ms)
+            .is_ok()
+    }
+
+    fn check_bindings(
+        &self,
+        groups: &BTreeSet<String>,
+        mut check: PermissionCheck<'_>,
+        now_ms: u64,
+    ) -> Result<Authorized, Refusal> {
+        let (action, on, mut lacking) = (check.action, check.on, None);
+        for subject in subjects(self.who.id, groups) {
+            self.facts.each_binding_on(&subject, on, &mut |it| match self.of_binding(it).pop() {
+                None => check.see_current(it, now_ms),
+                found if on.is_in(it.grant.scope) && it.rights().permits(action) => lacking = found,
+                Some(_) => {}
+            });
+        }
+        check.verdict().map_err(|other| lacking.map_or(other, not_accepted))
+    }
+}
+
+fn not_accepted(lacking: Entitlement) -> Refusal {
+    TeamProblem::NotAccepted(lacking.kind).into()
 }
 
 /// A principal and its groups.
@@ -234,7 +292,7 @@ impl HeldRoles {
         match who.rights() {
             RightsInEffect::Bound => bound,
             RightsInEffect::Suspended => bound.suspended(),
-            RightsInEffect::Administrator => {
+            RightsInEffect::Administrator | RightsInEffect::AskingForRole => {
                 bound.bindings.insert((Role::Administrator, Scope::Cluster, None));
                 bound
             }
@@ -315,9 +373,9 @@ impl HeldRoles {
         Ok(())
     }
 
-    /// Whether an Administrator binding permits `action`. The network rules of an instance spare such a call.
-    pub fn administers(&self, action: Action) -> bool {
-        self.on(Resource::Cluster).any(|it| it.role == Role::Administrator && it.permits(action))
+    /// Whether an Administrator binding permits `action` on a resource.
+    pub fn administers(&self, action: Action, on: Resource) -> bool {
+        self.on(on).any(|it| it.role == Role::Administrator && it.permits(action))
     }
 
     /// Whether the principal holds no role.

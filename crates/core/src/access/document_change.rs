@@ -4,7 +4,8 @@ use super::document::{AccessDocument, DocumentRecord};
 use super::grant::{DocumentKind, Subject};
 use super::model::BindingRecord;
 use super::roles::Action;
-use super::{Authenticated, HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
+use super::services;
+use super::{Authenticated, HeldRoles, Resource, binding_limits_and_gc};
 use crate::keys::model::KeyRecord;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
@@ -56,7 +57,7 @@ impl DocumentChange {
         for principal in
             document.allowances.iter().map(|it| &it.principal).chain(&document.retirers)
         {
-            principal_helpers::find(step.state, *principal)?;
+            services::find_for(step, *principal, on)?;
         }
         let widens = !bindings.iter().all(adds_nothing);
         if key.has_locked_grants() && widens {

@@ -23,7 +23,24 @@ pub struct Grant {
     pub source: Option<BindingSource>,
 }
 
-impl Grant {}
+impl Grant {
+    /// Whether the grant makes an Administrator of the whole cluster.
+    pub(crate) fn administers_cluster(&self) -> bool {
+        (self.role, self.scope) == (Role::Administrator, Scope::Cluster)
+    }
+
+    /// Returns the feature level that the grant needs.
+    pub(crate) fn since(&self) -> u32 {
+        self.role.since().max(self.scope_since())
+    }
+
+    /// Returns the feature level from which the role can be bound in the grant's scope.
+    pub(crate) fn scope_since(&self) -> u32 {
+        let is_of_team =
+            matches!((self.role, self.scope), (Role::Administrator, Scope::Instance(_)));
+        if is_of_team { crate::feature_levels::SAFE_DEFAULTS } else { 1 }
+    }
+}
 
 /// The principal or group to which a role is bound.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -24,6 +24,8 @@ pub mod signed_renewal;
 mod audit_credential;
 mod authentication;
 mod authorization;
+pub(crate) mod entitlements;
+pub mod exclusive;
 mod resource;
 pub mod rights_tracker;
 pub mod role_holders;
@@ -36,6 +38,7 @@ pub mod caller_roles;
 pub(crate) mod document_change;
 pub(crate) mod login_rules;
 pub(crate) mod principal_helpers;
+pub(crate) mod services;
 
 // Layer: commands
 pub(crate) mod commands;

@@ -2,7 +2,7 @@
 
 use super::caller::CredentialRef;
 use super::credentials::CredentialRecord;
-use super::grant::Grant;
+use super::grant::{Grant, Scope};
 use super::restriction::{Restriction, Rights};
 use crate::codec::Encodable;
 use crate::ids::{InstanceId, PrincipalId, RingId, TokenId};
@@ -63,6 +63,9 @@ pub struct PrincipalRecord {
     /// The log index at which the principal was last suspended, unless that was below feature level 16.
     #[n(15)]
     pub suspended_at: Option<u64>,
+    /// Set for a [service](super::services): the instance to which it belongs.
+    #[n(16)]
+    pub instance: Option<InstanceId>,
 }
 
 impl Encodable for PrincipalRecord {}
@@ -90,7 +93,23 @@ impl PrincipalRecord {
             suspended: None,
             disabled_at: None,
             suspended_at: None,
+            instance: None,
         }
+    }
+
+    /// The scope in which the principal is managed: the instance of a service, or else the cluster.
+    pub fn scope(&self) -> Scope {
+        self.instance.map_or(Scope::Cluster, Scope::Instance)
+    }
+
+    /// Whether the principal belongs to an instance.
+    pub fn is_service(&self) -> bool {
+        self.instance.is_some()
+    }
+
+    /// Whether a policy can rely on the principal: it is enabled, no service, and not the Administrator of a recovery.
+    pub(crate) fn can_approve(&self) -> bool {
+        !self.disabled && self.until_ms.is_none() && !self.is_service()
     }
 
     /// Whether the principal is suspended.

@@ -9,6 +9,19 @@ use crate::machine::command::{
 };
 use uuid::Uuid;
 
+impl Command {
+    /// The commands for which an onboarding stands, or else the command itself.
+    pub fn access_parts(&self) -> Vec<Self> {
+        match self {
+            Self::OnboardPrincipal(onboarding) => onboarding.parts(),
+            Self::OnboardTeam(team) => {
+                team.people.iter().flat_map(OnboardPrincipal::parts).collect()
+            }
+            other => vec![other.clone()],
+        }
+    }
+}
+
 impl OnboardPrincipal {
     /// The ID that the principal has or will get.
     pub fn principal_id(&self) -> PrincipalId {

@@ -45,9 +45,9 @@ pub fn usable_roles(state: &State<'_>, now_ms: u64) -> BTreeSet<Role> {
         .collect()
 }
 
-/// The Administrator of a recovery does not count, because it lasts only an hour.
+/// The Administrator of a recovery lasts only an hour, and a service is in none of its issuer's groups.
 fn is_active(who: &PrincipalRecord) -> bool {
-    !who.disabled && !who.is_suspended() && who.until_ms.is_none()
+    who.can_approve() && !who.is_suspended()
 }
 
 /// A certificate name counts unless all certificates that nodes have seen with it have expired.

@@ -1,5 +1,6 @@
 //! Roles and the actions they permit: the single permission matrix.
 
+use super::grant::Scope;
 use crate::feature_levels::{ERASURE, FORMAT_2, INSTANCE_RULES, SAFE_DEFAULTS, SIGNING};
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
@@ -31,7 +32,7 @@ pub enum Role {
     /// Manages membership, configuration, backups and metrics. Cannot use keys.
     #[n(6)]
     Operator = 6,
-    /// Manages principals, cluster policies and the seal. Cannot use keys.
+    /// Manages principals, cluster policies and the seal or, on an instance, its services. Cannot use keys.
     #[n(7)]
     Administrator = 7,
     /// Reads the metadata and history of keys, and uses none.
@@ -104,9 +105,18 @@ impl Role {
         Action::ALL.into_iter().any(|action| action.is_use() && self.permits(action))
     }
 
-    /// Whether the role is meaningful only at cluster scope, and not on an instance, key ring or key.
-    pub fn is_cluster_only(self) -> bool {
+    /// Whether the role manages nodes or principals, and permits nothing on a key.
+    pub fn is_administrative(self) -> bool {
         matches!(self, Self::Operator | Self::Administrator)
+    }
+
+    /// Whether the role can be bound in `scope`.
+    pub fn fits(self, scope: Scope) -> bool {
+        match scope {
+            Scope::Cluster => true,
+            Scope::Instance(_) => self != Self::Operator,
+            Scope::Ring(..) | Scope::Key(_) => !self.is_administrative(),
+        }
     }
 
     /// Whether this role has all the permissions of `other`.
@@ -379,7 +389,9 @@ impl Action {
             Self::GetHistory => "viewing a key's history and usage",
             Self::CreateInstance => "creating instances or setting quotas",
             Self::GetInstance => "viewing instances and key rings",
-            Self::SetInstancePolicy => "changing an instance's deletion policy or rules",
+            Self::SetInstancePolicy => {
+                "changing an instance's deletion policy, rules or subscriptions"
+            }
             Self::DeleteInstance => "closing or deleting instances",
             Self::SetDeletionFloor => {
                 "setting the deletion floor, acknowledging a deletion, accepting a clock jump or confirming a restore"

@@ -3,7 +3,8 @@
 //! An Administrator can create principals, roles and credentials without a tenant's consent. A vote therefore counts
 //! only if every [`Entitlement`] behind it is older than the policy or was accepted by the policy's approvers. Two
 //! kinds need no acceptance, because the command that creates them already needs the policy's approval: a role bound
-//! inside the instance and, under the cluster's policy, all entitlements of a holder of a cluster-wide role.
+//! inside the instance and, under the cluster's policy, all entitlements of a holder of a cluster-wide role, or of any
+//! role if that policy is `dual-control`.
 
 use super::entitlement::{Entitlement, EntitlementKind};
 use super::request_record::ApprovalRecord;
@@ -13,9 +14,12 @@ use super::requirements::{
 use super::signing::SigningKey;
 use crate::access::caller::CredentialRef;
 use crate::access::credentials::Credential;
+use crate::access::entitlements::{
+    each, of_binding, of_credential, of_login, of_membership, of_token,
+};
 use crate::access::grant::{Grant, Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
-use crate::access::{Authenticated, Resource, shared_logins};
+use crate::access::{AccessLookup, Authenticated, Resource, shared_logins};
 use crate::feature_levels;
 use crate::ids::PrincipalId;
 use crate::limits::ACCEPTANCES_PER_APPROVER;
@@ -30,6 +34,10 @@ pub(super) struct AcceptedEntitlements {
     source: ApprovalPolicySource,
     /// Entitlements granted before this log index need no acceptance.
     from: u64,
+    /// Whether the policy guards every grant and every new credential itself, as `dual-control` does.
+    guards_all: bool,
+    /// Under an exclusive policy of the instance, all later entitlements need acceptance, whichever policy counts the vote.
+    exclusive_since: Option<u64>,
     indexes: BTreeSet<u64>,
 }
 
@@ -41,10 +49,15 @@ impl AcceptedEntitlements {
             // Before the upgrade, commands that granted entitlements needed the policy's approval themselves.
             (_, Some(upgraded_at)) => need.policy.set_at.unwrap_or(upgraded_at),
         };
-        let instance = Resource::of_scope(state, need.place).instance().map(|id| id.0);
+        let instance = Resource::of_scope(state, need.place).instance();
+        let exclusive_since = instance.and_then(|id| state.exclusive_since(id));
+        let guards_all = need.policy.is_dual_control()
+            && state.machine().feature_level() >= feature_levels::SAFE_DEFAULTS;
+
+        let instance = instance.map(|id| id.0);
         let key = if let Scope::Key(id) = need.place { Some(id.0) } else { None };
         let indexes = instance.into_iter().chain(key).flat_map(|id| state.accepted(id, who).0);
-        Self { source: need.source, from, indexes: indexes.collect() }
+        Self { source: need.source, from, guards_all, exclusive_since, indexes: indexes.collect() }
     }
 
     /// Returns the unaccepted entitlements behind a vote cast through `binding` with `credentials`.
@@ -54,11 +67,20 @@ impl AcceptedEntitlements {
         binding: &BindingRecord,
         credentials: &[Entitlement],
     ) -> Vec<Entitlement> {
-        if self.source == ApprovalPolicySource::Cluster && binding.grant.scope == Scope::Cluster {
-            return Vec::new();
-        }
+        let is_guarded = self.source == ApprovalPolicySource::Cluster
+            && (self.guards_all || binding.grant.scope == Scope::Cluster);
+        let from = if is_guarded { u64::MAX } else { self.from };
+
+        // However old their roles are, central staff could otherwise lift the exclusivity, or issue a token for a service.
+        let is_of_team =
+            self.source == ApprovalPolicySource::Tenant && self.exclusive_since.is_some();
+        let is_accepted = |it: &Entitlement| {
+            let is_outside_role = is_of_team && matches!(it.kind, EntitlementKind::Role(_));
+            self.has(it, if is_outside_role { 0 } else { from })
+        };
+
         let all = of_binding(who, binding).into_iter().chain(credentials.iter().cloned());
-        all.filter(|it| !self.has(it)).collect()
+        all.filter(|it| !is_accepted(it)).collect()
     }
 
     /// Returns the membership of a required group, unless it is accepted. The cluster's policy guards the joining itself.
@@ -68,49 +90,13 @@ impl AcceptedEntitlements {
         group: &str,
     ) -> Option<Entitlement> {
         of_membership(who, group)
-            .filter(|it| self.source == ApprovalPolicySource::Tenant && !self.has(it))
+            .filter(|it| self.source == ApprovalPolicySource::Tenant && !self.has(it, self.from))
     }
 
-    fn has(&self, entitlement: &Entitlement) -> bool {
-        entitlement.index < self.from || self.indexes.contains(&entitlement.index)
+    fn has(&self, entitlement: &Entitlement, from: u64) -> bool {
+        let from = self.exclusive_since.map_or(from, |since| since.min(from));
+        entitlement.index < from || self.indexes.contains(&entitlement.index)
     }
-}
-
-fn of_membership(who: &PrincipalRecord, group: &str) -> Option<Entitlement> {
-    each(who.id, who.joined_at(group), &EntitlementKind::Group(group.to_owned())).pop()
-}
-
-fn of_binding(who: &PrincipalRecord, binding: &BindingRecord) -> Vec<Entitlement> {
-    let Grant { role, subject, scope, source: _ } = &binding.grant;
-    let bound_at = binding.since.filter(|_| *scope == Scope::Cluster);
-    let mut found = each(who.id, bound_at, &EntitlementKind::Role(*role));
-    if let Subject::Group(group) = subject {
-        found.extend(of_membership(who, group));
-    }
-    found
-}
-
-pub(super) fn of_token(token: &TokenRecord) -> Vec<Entitlement> {
-    let indexes = token.inherited.clone().unwrap_or_else(|| token.since.into_iter().collect());
-    each(token.principal, indexes, &EntitlementKind::Token(token.id))
-}
-
-pub(super) fn of_credential(
-    state: &State<'_>,
-    who: &PrincipalRecord,
-    credential: &Credential,
-) -> Vec<Entitlement> {
-    let indexes = match who.credentials.iter().flatten().find(|it| it.credential == *credential) {
-        Some(added) => added.inherited.clone().unwrap_or_else(|| [added.since].into()),
-        // The certificate that the principal was created with.
-        None => who.since.into_iter().collect(),
-    };
-    let mut found = each(who.id, indexes, &EntitlementKind::Credential(credential.id()));
-    if let Credential::Subject { issuer, .. } = credential {
-        let changed_at = state.issuer(issuer).and_then(|issuer| issuer.changed_at);
-        found.extend(each(who.id, changed_at, &EntitlementKind::Issuer(issuer.clone())));
-    }
-    found
 }
 
 pub(super) fn of_key(
@@ -142,14 +128,6 @@ pub(super) fn of_call(
             None => Vec::new(),
         },
     }
-}
-
-fn each(
-    principal: PrincipalId,
-    indexes: impl IntoIterator<Item = u64>,
-    kind: &EntitlementKind,
-) -> Vec<Entitlement> {
-    indexes.into_iter().map(|index| Entitlement { principal, index, kind: kind.clone() }).collect()
 }
 
 /// The log indexes that a new login credential of `owner` inherits; `None` unless the owner creates it.
@@ -187,7 +165,7 @@ pub(crate) fn is_held(state: &State<'_>, entitlement: &Entitlement) -> bool {
             state.token(*id).filter(|it| !it.revoked).as_ref().map(of_token).unwrap_or_default()
         }
         EntitlementKind::Credential(_) | EntitlementKind::Issuer(_) => {
-            who.credentials().flat_map(|it| of_credential(state, &who, &it)).collect()
+            who.credentials().flat_map(|it| of_login(state, &who, &it)).collect()
         }
     };
     held.contains(entitlement)
@@ -228,11 +206,7 @@ pub(crate) fn accept_newcomer(step: &mut ApplyContext, request: &ApprovalRecord)
         return;
     }
 
-    let commands = match request.command() {
-        Command::OnboardPrincipal(onboarding) => onboarding.parts(),
-        command => vec![command],
-    };
-    for command in commands {
+    for command in request.command().access_parts() {
         if let Command::BindRole(bind) = command {
             accept_grantee(step, request, &bind.grant);
         }

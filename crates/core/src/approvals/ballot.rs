@@ -47,6 +47,7 @@ impl Ballot<'_> {
     pub(super) fn as_approver(self, need: &PolicyInForce) -> Validity {
         let is_shared = self.credential.is_some_and(|it| it.is_shared_login(self.state));
         if self.who.disabled
+            || self.is_barred(need)
             || !self.is_older(self.who.since)
             || (is_shared && !self.is_by_key(need))
         {
@@ -72,7 +73,8 @@ impl Ballot<'_> {
 
     /// Checks the requester like a voter: its request can count as a vote, so a fake requester would replace an approver.
     pub(super) fn as_requester(self, need: &PolicyInForce) -> Validity {
-        if self.credential.is_some_and(|it| !it.can_vote(self.state)) && !self.is_by_key(need) {
+        let lacks_login = self.credential.is_some_and(|it| !it.can_vote(self.state));
+        if self.is_barred(need) || (lacks_login && !self.is_by_key(need)) {
             return Validity::NoRole;
         }
         if need.source == ApprovalPolicySource::BuiltIn || !needs_acceptance(self.state) {
@@ -139,6 +141,12 @@ impl Ballot<'_> {
             other => other.credential_id().and_then(|id| self.who.added_at(&id)),
         };
         self.is_older(since)
+    }
+
+    /// A service never counts. Nor does a person who asks for a role, unless only the built-in rule applies.
+    fn is_barred(self, need: &PolicyInForce) -> bool {
+        let asks = self.request.is_for_own_role() && self.who.id == self.request.requested_by;
+        self.who.is_service() || (asks && need.source != ApprovalPolicySource::BuiltIn)
     }
 
     fn is_usable_login(self, credential: &CredentialRef) -> bool {

@@ -8,7 +8,7 @@ use crate::access::grant::Subject;
 use crate::access::roles::Role;
 use crate::access::shared_logins;
 use crate::access::{Authenticated, HeldRoles, Resource};
-use crate::machine::command::Command;
+use crate::machine::command::{BindRole, Command};
 use crate::machine::context::ApplyContext;
 
 /// Returns the privilege impact of `command` from this caller, and whether `dual-control` requires approval for it.
@@ -17,12 +17,19 @@ pub(crate) fn judge(
     who: &Authenticated,
     command: &Command,
 ) -> (PrivilegeImpact, bool) {
+    if let Command::BindRole(BindRole { grant, .. }) = command
+        && who.is_asking_for_role()
+    {
+        let stake = PrivilegeImpact::OwnRole(grant.role, grant.scope);
+        return (stake, dual_control::is_on(&step.read()));
+    }
+
     let stake = command.rules().stake(step);
     let Some((action, extra)) = command.action().zip(of_caller(step, who, command)) else {
         return (stake, dual_control::takes_two(step, who, command));
     };
 
-    let scope = command.rules().about().acts_on.scope();
+    let scope = command.scope(&step.read());
     let parts = [stake, extra].map(|stake| PartImpact { action, scope, stake });
     (PrivilegeImpact::Parts(parts.to_vec()), dual_control::is_on(&step.read()))
 }
@@ -45,7 +52,7 @@ fn of_caller(
 
 /// Whether the caller is a KeyAdmin where the command acts, and has no other role that permits all of the command.
 fn acts_as_key_admin(step: &ApplyContext, who: &Authenticated, command: &Command) -> bool {
-    let on = Resource::in_scope(command.rules().about().acts_on.scope(), step.key.as_ref());
+    let on = Resource::in_scope(command.scope(&step.read()), step.key.as_ref());
     let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
     let grants = matches!(command, Command::BindRole(_));
     let suffices = |role: Role| role == Role::Manager || (grants && role == Role::Administrator);
@@ -59,4 +66,5 @@ fn gives_own_credential(step: &ApplyContext, command: &Command) -> bool {
     matches!(command, Command::CreateToken(it) if it.principal == own)
         || matches!(command, Command::AddCredential(it) if it.principal == own)
         || matches!(command, Command::OnboardPrincipal(it) if it.principal_id() == own)
+        || matches!(command, Command::OnboardTeam(team) if team.people.iter().any(|it| it.principal_id() == own))
 }

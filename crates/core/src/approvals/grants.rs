@@ -1,20 +1,46 @@
-//! Consuming the approval of a key use.
+//! The approval of a key use: what it permits, and how a call consumes it.
 
 use super::evidence;
 use super::evidence::facts::{ApprovalStage, FURTHER_APPROVALS};
-use super::request_record::{ApprovalRecord, ApprovalState};
+use super::policy::SignGrant;
+use super::request_record::{ApprovalRecord, ApprovalState, GrantedUses};
 use super::request_state::end;
-use super::requirements::approvers;
+use super::requirements::{PolicyInForce, approvers};
 use super::tally::has_enough_approvals;
 use crate::access::grant::Scope;
 use crate::audit::fact_value::join_list;
-use crate::machine::command::{Command, UseKey};
+use crate::machine::command::{Command, KeyUsePurpose, UseKey};
 use crate::machine::context::ApplyContext;
 use crate::machine::rules::CommandRules;
 use crate::mutants::Mutant;
 use crate::{access, codec};
 
-/// Consumes the caller's grant for this encoded command, if one exists and its votes are still valid.
+/// Returns the request for several signatures that stands for `command`, if all its policies allow one.
+pub(crate) fn several_uses(command: &Command, needs: &[PolicyInForce]) -> Option<Command> {
+    let Command::UseKey(UseKey { key, purpose }) = command else { return None };
+    let is_mac = matches!(purpose, KeyUsePurpose::Mac { .. });
+    if !is_mac && !matches!(purpose, KeyUsePurpose::Sign { .. }) {
+        return None;
+    }
+
+    let grant = SignGrant::of_all(needs.iter().map(|need| &need.policy))?;
+    Some(Command::UseKey(UseKey {
+        key: *key,
+        purpose: KeyUsePurpose::Signatures { grant, is_mac },
+    }))
+}
+
+/// Starts the count and the time of a request for several signatures, at its last approval.
+pub(crate) fn granted_uses(step: &ApplyContext, command: &Command) -> Option<GrantedUses> {
+    let Command::UseKey(UseKey { purpose: KeyUsePurpose::Signatures { grant, .. }, .. }) = command
+    else {
+        return None;
+    };
+    let until_ms = step.time.approvals_ms().saturating_add(grant.life_ms);
+    Some(GrantedUses { left: grant.uses, until_ms })
+}
+
+/// Consumes one use of the caller's grant for this encoded command, if one exists and its votes are still valid.
 pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
     let requests = step.read().approvals_of(step.principal);
     let grants = match find(step, &requests, command) {
@@ -29,12 +55,20 @@ pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
     }
 
     if !Mutant::DoneAgain.active() {
-        let index = step.index;
-        for &grant in &grants {
-            end(step, grant.clone(), ApprovalState::Executed { index });
-        }
+        grants.into_iter().for_each(|grant| count_use(step, grant.clone()));
     }
     true
+}
+
+fn count_use(step: &mut ApplyContext, mut grant: ApprovalRecord) {
+    if let Some(uses) = &mut grant.uses {
+        uses.left = uses.left.saturating_sub(1);
+        step.record_result("uses_left", &uses.left);
+        if uses.left > 0 {
+            return step.state.put_approval(&grant);
+        }
+    }
+    end(step, grant, ApprovalState::Executed { index: step.index });
 }
 
 fn find<'a>(

@@ -127,7 +127,7 @@ fn may_remove_administrator(state: &State<'_>, now_ms: u64, command: &Command) -
         return false;
     }
     matches!(command, Command::AddIssuer(_))
-        || matches!(command, Command::BindRole(bind) if bind.grant.role == Role::Administrator)
+        || matches!(command, Command::BindRole(bind) if bind.grant.administers_cluster())
         || removal::may_affect_administrator(state, command, now_ms)
 }
 

@@ -46,6 +46,7 @@ pub(crate) mod key_policy_sweep;
 pub(crate) mod key_setup;
 pub mod lockout;
 pub(crate) mod new_request;
+pub mod own_role;
 pub(crate) mod preconditions;
 pub mod removal;
 pub mod repeated;
@@ -60,7 +61,7 @@ mod votes;
 pub(crate) mod commands;
 
 pub(crate) use dry_run::{dry_run_command, rehearse};
-pub(crate) use grants::consume_grant;
+pub(crate) use grants::{consume_grant, granted_uses, several_uses};
 pub use privilege_impact::{ImpliedAction, PartImpact, PrivilegeImpact};
 pub use request_record::{Approval, ApprovalRecord, ApprovalState};
 pub use request_state::is_visible_to;

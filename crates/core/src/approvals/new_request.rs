@@ -81,6 +81,7 @@ pub(crate) fn ask(
         salted_basis: None,
         accepted: step.accepted.stored(),
         counts_people: step.has_safe_defaults().then_some(true),
+        uses: None,
         bulk: None,
         reason: None,
         implied: Some(guarded.implied.to_vec()).filter(|implied| !implied.is_empty()),
@@ -88,6 +89,7 @@ pub(crate) fn ask(
     };
     let record = ApprovalRecord { unmet: preconditions::unmet(step, &record.command()), ..record };
     let record = removal::veto::detach_from_key(step, record);
+    let record = super::own_role::ending_with_role(step, record);
     step.state.put_approval(&record);
     let about = step.key.clone();
     step.announce(about.as_ref(), EventKind::ApprovalWaits { approval: record.id });

@@ -7,6 +7,7 @@ use crate::access::roles::{Action, Role};
 use crate::annotations::AnnotationValues;
 use crate::codec::Encodable;
 use crate::keys::operation::Operation;
+use crate::limits;
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use std::collections::BTreeSet;
@@ -151,6 +152,37 @@ pub struct ApprovalPolicy {
     /// The groups that must each supply one of the approvers. Never an empty set.
     #[n(6)]
     pub groups: Option<BTreeSet<String>>,
+    /// What one approval of `Sign` permits. `None` for one signature of exactly the requested bytes.
+    #[n(7)]
+    pub sign_grant: Option<SignGrant>,
+}
+
+/// Lets one approval permit several signatures of any messages, for tools that sign the time or a fresh nonce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct SignGrant {
+    /// The most signatures.
+    #[n(0)]
+    pub uses: u32,
+    /// The time after the last approval in which they must be made, in milliseconds.
+    #[n(1)]
+    pub life_ms: u64,
+}
+
+impl SignGrant {
+    /// Returns what all of `policies` that cover `Sign` permit; `None` if one insists on exact bytes, or none covers it.
+    pub(crate) fn of_all<'a>(
+        policies: impl IntoIterator<Item = &'a ApprovalPolicy>,
+    ) -> Option<Self> {
+        let covering = policies.into_iter().filter(|policy| policy.covers(Action::Sign));
+        let grants: Vec<Self> = covering.map(|policy| policy.sign_grant).collect::<Option<_>>()?;
+        let uses = grants.iter().map(|grant| grant.uses).min()?;
+        Some(Self { uses, life_ms: grants.iter().map(|grant| grant.life_ms).min()? })
+    }
+
+    /// Whether both numbers are within their limits.
+    pub fn is_valid(self) -> bool {
+        limits::GRANT_USES.contains(&self.uses) && limits::GRANT_LIFE_MS.contains(&self.life_ms)
+    }
 }
 
 impl Encodable for ApprovalPolicy {}
@@ -200,6 +232,7 @@ impl ApprovalPolicy {
             signing: SigningRule::Optional,
             set_at: None,
             groups: None,
+            sign_grant: None,
         }
     }
 
@@ -216,7 +249,8 @@ impl ApprovalPolicy {
 
     /// Returns the feature level that the settings need.
     pub(crate) fn since(&self) -> u32 {
-        if self.groups.is_some() { crate::feature_levels::SAFE_DEFAULTS } else { self.role.since() }
+        let is_extended = self.groups.is_some() || self.sign_grant.is_some();
+        if is_extended { crate::feature_levels::SAFE_DEFAULTS } else { self.role.since() }
     }
 
     /// Whether the policy requires approval for `action`. A policy that exported material could bypass also covers
@@ -230,10 +264,12 @@ impl ApprovalPolicy {
         self.covered.is_dual_control()
     }
 
-    /// Whether the policy's preset can be set in `scope`. A tenant's policy cannot delay cluster-wide commands, so it could
-    /// not keep the promise of `dual-control`.
+    /// Whether the policy can be set in `scope`. A tenant's policy cannot delay cluster-wide commands, so it could not keep
+    /// the promise of `dual-control`. Only a key's policy can grant several signatures.
     pub fn fits(&self, scope: Scope) -> bool {
-        scope == Scope::Cluster || !self.is_dual_control()
+        let is_on_signing_key = matches!(scope, Scope::Key(_)) && self.covers(Action::Sign);
+        (scope == Scope::Cluster || !self.is_dual_control())
+            && self.sign_grant.is_none_or(|grant| grant.is_valid() && is_on_signing_key)
     }
 
     /// Whether the policy covers an operation that anybody who knows the key material could perform without approval.
@@ -253,6 +289,7 @@ impl ApprovalPolicy {
             && self.role.approves_as(other.role)
             && self.signing >= other.signing
             && other.groups().all(|group| self.requires_group(group))
+            && self.sign_grant == SignGrant::of_all([self, other])
     }
 
     /// Merges two policies, taking the stricter settings. Uses only actions known at `level`, so all members agree.
@@ -273,6 +310,7 @@ impl ApprovalPolicy {
             groups: Some(groups).filter(|groups| !groups.is_empty()),
             quorum: self.quorum.max(other.quorum).max(one_each),
             signing: self.signing.max(other.signing),
+            sign_grant: SignGrant::of_all([self, other]),
             ..self.clone()
         }
     }

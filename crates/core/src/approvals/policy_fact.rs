@@ -1,6 +1,6 @@
 //! An approval policy as a fact of an audit record.
 
-use super::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use super::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions, SignGrant};
 use super::signing::SigningRule;
 use crate::audit::fact_value::join_list;
 
@@ -12,11 +12,9 @@ const NONE: &str = "none";
 /// Returns `none`, or a text such as `preset=dual-control quorum=2 role=Manager life_ms=3600000 signed=false`.
 /// It leaves out `set_at`, which is no setting.
 pub fn format(policy: Option<&ApprovalPolicy>) -> String {
-    let Some(ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _, groups }) =
-        policy
-    else {
-        return NONE.to_owned();
-    };
+    let Some(policy) = policy else { return NONE.to_owned() };
+    let ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _, groups, sign_grant } =
+        policy;
 
     let covered = match covered {
         CoveredActions::Preset(preset) => format!("preset={preset}"),
@@ -27,7 +25,11 @@ pub fn format(policy: Option<&ApprovalPolicy>) -> String {
     let keys = if signing.needs_security_key() { " security_keys=true" } else { "" };
     let groups =
         groups.as_ref().map_or_else(String::new, |it| format!(" groups={}", join_list(it)));
-    format!("{covered} quorum={quorum} role={role} life_ms={life_ms} signed={signed}{keys}{groups}")
+    let grant = sign_grant
+        .map_or_else(String::new, |it| format!(" grant_uses={} grant_ms={}", it.uses, it.life_ms));
+    format!(
+        "{covered} quorum={quorum} role={role} life_ms={life_ms} signed={signed}{keys}{groups}{grant}"
+    )
 }
 
 /// Reads the result of [`format()`]. Returns `None` for any other text.
@@ -46,7 +48,12 @@ pub fn parse(text: &str) -> Option<Option<ApprovalPolicy>> {
         }
     };
     let security_keys = setting("security_keys").unwrap_or("false").parse().ok()?;
+    let sign_grant = match setting("grant_uses").zip(setting("grant_ms")) {
+        Some((uses, ms)) => Some(SignGrant { uses: uses.parse().ok()?, life_ms: ms.parse().ok()? }),
+        None => None,
+    };
     Some(Some(ApprovalPolicy {
+        sign_grant,
         covered,
         quorum: ApprovalQuorum::new(setting("quorum")?.parse().ok()?)?,
         role: setting("role")?.parse().ok()?,

@@ -63,6 +63,25 @@ pub enum PrivilegeImpact {
     /// The command consists of other commands, and needs the approvals of each.
     #[n(13)]
     Parts(#[n(0)] Vec<PartImpact>),
+    /// The caller asks for this role in this scope [for itself](super::own_role).
+    #[n(14)]
+    OwnRole(#[n(0)] Role, #[n(1)] Scope),
+}
+
+impl PrivilegeImpact {
+    /// Whether the command can let somebody use a key, or know its material.
+    pub(super) fn gives_access(&self) -> bool {
+        matches!(
+            self,
+            Self::Role(..)
+                | Self::OwnRole(..)
+                | Self::As(_)
+                | Self::Material
+                | Self::MovedRoles { .. }
+                | Self::RolesOnNewKey(_)
+                | Self::Keys(_)
+        )
+    }
 }
 
 /// What decides the approvals of one part of a command.

@@ -193,6 +193,7 @@ fn uncollected(state: &State<'_>, request: &ApprovalRecord) -> Option<Effect> {
         | Command::InviteMember(_)
         | Command::LockKeyExport(_)
         | Command::OnboardPrincipal(_)
+        | Command::OnboardTeam(_)
         | Command::PurgeKey(_)
         | Command::RegisterResource(_)
         | Command::RemoveAccessDocument(_)
@@ -221,6 +222,7 @@ fn uncollected(state: &State<'_>, request: &ApprovalRecord) -> Option<Effect> {
         | Command::SetMessageFormat(_)
         | Command::SetPublication(_)
         | Command::SetQuota(_)
+        | Command::SetRingDefaults(_)
         | Command::SetSuspension(_)
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)
@@ -324,6 +326,7 @@ fn expiry_ms(command: &mut Command) -> Option<&mut u64> {
         | Command::InviteMember(_)
         | Command::LockKeyExport(_)
         | Command::OnboardPrincipal(_)
+        | Command::OnboardTeam(_)
         | Command::PurgeKey(_)
         | Command::PutAccessDocument(_)
         | Command::RegisterResource(_)
@@ -351,6 +354,7 @@ fn expiry_ms(command: &mut Command) -> Option<&mut u64> {
         | Command::SetMessageFormat(_)
         | Command::SetPublication(_)
         | Command::SetQuota(_)
+        | Command::SetRingDefaults(_)
         | Command::SetSuspension(_)
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)
@@ -413,6 +417,7 @@ fn without_generated(mut command: Command) -> Command {
         Command::CreatePrincipal(create) => create.id.0 = Uuid::nil(),
         Command::CreateInstance(create) => create.id.0 = Uuid::nil(),
         Command::OnboardPrincipal(onboard) => onboard.seed = Uuid::nil(),
+        Command::OnboardTeam(team) => team.people.iter_mut().for_each(|it| it.seed = Uuid::nil()),
         Command::CreateRing(create) => create.id.0 = Uuid::nil(),
         Command::ChangeSites(_)
         | Command::PutAccessDocument(_)
@@ -469,6 +474,7 @@ fn without_generated(mut command: Command) -> Command {
         | Command::SetMessageFormat(_)
         | Command::SetPublication(_)
         | Command::SetQuota(_)
+        | Command::SetRingDefaults(_)
         | Command::SetSuspension(_)
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)

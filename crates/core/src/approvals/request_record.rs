@@ -111,6 +111,20 @@ pub struct ApprovalRecord {
     /// Set if the request was made under the [present counting](super::counting). An older one keeps its rules.
     #[n(29)]
     pub counts_people: Option<bool>,
+    /// Set once a request for several signatures is granted.
+    #[n(30)]
+    pub uses: Option<GrantedUses>,
+}
+
+/// What remains of a grant for several signatures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct GrantedUses {
+    /// The number of signatures.
+    #[n(0)]
+    pub left: u32,
+    /// The end of the grant, on the clock by which requests expire.
+    #[n(1)]
+    pub until_ms: u64,
 }
 
 impl Encodable for ApprovalRecord {}
@@ -142,6 +156,11 @@ impl ApprovalRecord {
         voters.filter(|voter| *voter != self.requested_by).chain(custodians).collect()
     }
 
+    /// Whether the requester asks for [a role for itself](super::own_role).
+    pub fn is_for_own_role(&self) -> bool {
+        matches!(self.stake, PrivilegeImpact::OwnRole(..))
+    }
+
     /// Whether anybody but the requester has approved or closed the request.
     pub(crate) fn was_reviewed(&self) -> bool {
         let is_closed_by_other = matches!(
@@ -153,6 +172,9 @@ impl ApprovalRecord {
 
     /// When the request expires, including any extension by a custodian recovery.
     pub(crate) fn ends_at_ms(&self) -> u64 {
+        if let Some(uses) = self.uses {
+            return uses.until_ms;
+        }
         let ends_at_ms = self.expires_at_ms.max(self.held_until_ms.unwrap_or_default());
         ends_at_ms.saturating_add(if self.is_running() { limits::BULK_OVERTIME_MS } else { 0 })
     }
@@ -223,7 +245,7 @@ pub enum ApprovalState {
     /// The request's preconditions, such as the key state or the policies, have changed.
     #[n(6)]
     Void,
-    /// A key use was approved. The requester may perform it once, on a node, before the request expires.
+    /// A key use was approved. The requester may perform it on a node, once unless [`ApprovalRecord::uses`] is set.
     /// An approved bulk request has this state until all its keys are changed or skipped.
     #[n(7)]
     Granted,

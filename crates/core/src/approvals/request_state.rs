@@ -9,6 +9,7 @@ use crate::access::restriction::Rights;
 use crate::access::{Authenticated, HeldRoles, Resource};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{ApprovalId, RequestId};
+use crate::keys::history::EventKind;
 use crate::machine::command::Command;
 use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
@@ -161,6 +162,9 @@ pub(crate) fn end(step: &mut ApplyContext, mut record: ApprovalRecord, state: Ap
     // If the request made cluster time jump, count from the new time, or its record could be deleted at once.
     let ends_after_jump = step.machine.feature_level() >= feature_levels::FORMAT_2;
     let now_ms = if ends_after_jump { step.machine.cluster_time_ms } else { step.now_ms };
+    if record.state == ApprovalState::Open && step.has_safe_defaults() {
+        step.announce(None, EventKind::ApprovalDecided { approval: record.id });
+    }
     record.over_ms = state.is_over().then_some(now_ms);
     record.state = state;
     step.state.put_approval(&record);

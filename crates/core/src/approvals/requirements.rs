@@ -1,5 +1,6 @@
 //! Determines which approval policies a command must satisfy.
 
+use super::own_role;
 use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use super::privilege_impact::{ImpliedAction, PartImpact, PrivilegeImpact};
 use crate::access::grant::{Scope, Subject};
@@ -63,6 +64,13 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
     let ApprovalCheckInput { action, scope, stake, implied, takes_two } = command;
     let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
     needs.retain(|need| need.policy.covers(action) || evades(stake, need));
+    if action == Action::ManagePrincipals {
+        // A team's policy guards the credentials of its services below, and never delays their revocation.
+        needs.retain(|need| need.source == ApprovalPolicySource::Cluster);
+    }
+    if stake.gives_access() {
+        needs.extend(exclusive_policy(state, scope));
+    }
     for ImpliedAction { key, action } in implied {
         let of_key = in_force(state, Scope::Key(*key), state.key(*key).as_ref());
         needs.extend(of_key.into_iter().filter(|need| need.policy.covers(*action)));
@@ -89,12 +97,16 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
             }
         }
         PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
+        PrivilegeImpact::OwnRole(role, scope) => {
+            needs.extend(in_force_within(state, *scope));
+            needs.extend(own_role::built_in_rule(&needs, *role, *scope));
+        }
         PrivilegeImpact::MovedRoles { roles, to, .. } => {
             needs.extend(roles.iter().flat_map(|role| counting(*role, Scope::Key(*to))));
         }
         PrivilegeImpact::As(subject) => {
             let mut bindings = bindings_with_groups(state, subject);
-            if needs_acceptance(state) {
+            if needs_acceptance(state) && scope == Scope::Cluster {
                 // Tenants control the other bindings, and must not be able to delay a cluster-wide command.
                 bindings.retain(|binding| binding.grant.scope == Scope::Cluster);
             }
@@ -182,6 +194,13 @@ pub fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<PolicyInForce> {
         .into_iter()
         .chain(instances.into_iter().flat_map(of_instance))
         .collect()
+}
+
+/// The policy of the instance that contains `scope`, if it is [exclusive](crate::access::exclusive).
+fn exclusive_policy(state: &State<'_>, scope: Scope) -> Option<PolicyInForce> {
+    let instance = state.instance(state.instance_containing(scope)?)?;
+    let policy = instance.exclusive_since.and(instance.approvals)?;
+    Some(PolicyInForce::of(Scope::Instance(instance.id), policy))
 }
 
 fn of_cluster(state: &State<'_>, place: Scope) -> Option<PolicyInForce> {

@@ -1,15 +1,18 @@
 //! Finds the principals that could approve under a policy, and those that the policy has not accepted yet.
 
-use super::accepted_approvers::{self, AcceptedEntitlements, live_tokens};
+use super::accepted_approvers::{AcceptedEntitlements, live_tokens};
 use super::entitlement::Entitlement;
 use super::headcount::Tally;
 use super::requirements::{PolicyInForce, bindings_with_groups, in_force_within, needs_acceptance};
 use super::signing::SigningRule;
 use crate::access::credentials::Credential;
+use crate::access::entitlements;
+use crate::access::exclusive::Exclusion;
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::roles::Action;
 use crate::access::{Resource, shared_logins};
-use crate::ids::{PrincipalId, TokenId};
+use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
 use crate::state::State;
@@ -33,7 +36,7 @@ impl<'a> ApproverRoster<'a> {
     pub fn read(state: &'a State<'a>, now_ms: u64) -> ApproverRoster<'a> {
         let (mut principals, mut bindings) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for who in state.principals(None, usize::MAX) {
-            if who.disabled || who.until_ms.is_some() {
+            if !who.can_approve() {
                 continue;
             }
             let held = bindings_with_groups(state, &Subject::Principal(who.id));
@@ -75,7 +78,37 @@ impl<'a> ApproverRoster<'a> {
                 );
             }
         }
+        if let Scope::Instance(instance) = scope {
+            found.extend(self.excluded_users(instance));
+        }
         found.into_iter().collect()
+    }
+
+    /// The entitlements that keep principals from using keys in an instance, because its policy is exclusive.
+    fn excluded_users(&self, instance: InstanceId) -> Vec<Entitlement> {
+        let (state, on) = (self.state, Resource::Instance(instance));
+        let mut tokens = state.tokens(None, usize::MAX);
+        tokens.retain(|token| token.over_ms.is_none() && token.session.is_none());
+
+        let mut found = Vec::new();
+        for who in state.principals(None, usize::MAX).iter().filter(|who| !who.disabled) {
+            let Some(exclusion) = Exclusion::of(state, Action::Decrypt, on, who.id) else { break };
+            let mut bindings = bindings_with_groups(state, &Subject::Principal(who.id));
+            bindings.retain(|it| {
+                it.grant.role.uses_keys()
+                    && overlaps(state, it.grant.scope, Scope::Instance(instance))
+            });
+            if bindings.is_empty() {
+                continue;
+            }
+
+            let logins = who.credentials().filter(|it| it.signing_key().is_none());
+            let own_tokens = tokens.iter().filter(|token| token.principal == who.id);
+            found.extend(bindings.iter().flat_map(|it| exclusion.of_binding(it)));
+            found.extend(logins.flat_map(|it| exclusion.of_login(&it)));
+            found.extend(own_tokens.flat_map(|it| exclusion.of_token(it)));
+        }
+        found
     }
 
     /// The bindings that make their holders approvers.
@@ -145,7 +178,7 @@ impl<'a> ApproverRoster<'a> {
             let ways = if is_by_key {
                 vec![Vec::new()]
             } else if votes_unsigned(&login) {
-                vec![accepted_approvers::of_credential(self.state, who, &login)]
+                vec![entitlements::of_credential(self.state, who, &login)]
             } else if self.counts_people {
                 ways_to_sign(self.state, who, SigningRule::AnyKey)
             } else {
@@ -154,7 +187,7 @@ impl<'a> ApproverRoster<'a> {
             found.extend(ways.into_iter().map(|way| (VoterLogin::Other(login.clone()), way)));
         }
         for token in self.tokens.get(&who.id).into_iter().flatten() {
-            let way = if is_by_key { Vec::new() } else { accepted_approvers::of_token(token) };
+            let way = if is_by_key { Vec::new() } else { entitlements::of_token(token) };
             found.push((VoterLogin::Token(token.id), way));
         }
         found
@@ -176,6 +209,9 @@ fn groups_of<'a>(
 
 /// Whether a principal can approve all that a policy guards in the cluster or in an instance.
 pub(super) fn is_approver(state: &State<'_>, principal: PrincipalId, now_ms: u64) -> bool {
+    if state.principal(principal).is_some_and(|it| it.is_service()) {
+        return false;
+    }
     let mut bindings = bindings_with_groups(state, &Subject::Principal(principal));
     bindings.retain(|it| it.is_current(now_ms));
 
@@ -261,7 +297,7 @@ fn ways_to_sign(
     }
 
     let keys = who.credentials().filter(|credential| rule.accepts(credential.signing_key()));
-    keys.map(|key| accepted_approvers::of_credential(state, who, &key)).collect()
+    keys.map(|key| entitlements::of_credential(state, who, &key)).collect()
 }
 
 /// Refuses a new policy that has too few approvers. They do not need login credentials yet, but those who have only a
@@ -305,8 +341,7 @@ pub(crate) fn check_satisfiable(step: &ApplyContext, need: &PolicyInForce) -> Re
             // Stop searching: the check only guards against mistakes, and costs time on every replica.
             return Ok(());
         }
-        let able =
-            page.into_iter().filter(|it| !it.disabled && it.until_ms.is_none() && is_able(it));
+        let able = page.into_iter().filter(|it| it.can_approve() && is_able(it));
         for who in able {
             tally.add(who.id, groups_of(&state, need, &who));
             approvers.push(who.name);

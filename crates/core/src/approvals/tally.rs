@@ -72,6 +72,7 @@ fn required_groups<'a>(
 /// Whether the requester is authorized without the groups that its JWT asserts, which an issuer could forge.
 fn has_own_role(state: &State<'_>, now: EntryTime, request: &ApprovalRecord) -> bool {
     if request.credential.asserted().is_empty()
+        || request.is_for_own_role()
         || authority::covers_request(state, request, now.rights_ms())
     {
         return true;

@@ -62,6 +62,7 @@ pub(super) fn effect(
         | Effect::Member { .. }
         | Effect::Principal(_)
         | Effect::RestoreConfirmed
+        | Effect::Ring { .. }
         | Effect::DeletionsAcknowledged
         | Effect::Token { .. } => Some(run.effect),
         // Any other command may act later or outside the state, as a key use does.

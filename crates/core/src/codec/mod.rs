@@ -268,6 +268,32 @@ pub mod algorithm {
     }
 }
 
+/// Encodes an algorithm like [`algorithm`], or its absence as null.
+pub(crate) mod optional_algorithm {
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
+    use conclave_formats::Algorithm;
+    use minicbor::data::Type;
+    use minicbor::encode::Write;
+
+    pub(crate) fn encode<C, W: Write>(
+        algorithm: &Option<Algorithm>,
+        to: &mut Encoder<W>,
+        _: &mut C,
+    ) -> EncodeResult<W> {
+        to.encode(algorithm.map(Algorithm::number)).map(|_| ())
+    }
+
+    pub(crate) fn decode<C>(
+        from: &mut Decoder<'_>,
+        context: &mut C,
+    ) -> DecodeResult<Option<Algorithm>> {
+        match from.datatype()? {
+            Type::Null => from.null().map(|()| None),
+            _ => super::algorithm::decode(from, context).map(Some),
+        }
+    }
+}
+
 /// Encodes a list of 32-byte values.
 pub mod hashes {
     use super::{DecodeResult, Decoder, EncodeResult, Encoder};

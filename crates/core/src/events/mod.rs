@@ -8,6 +8,9 @@ pub mod announced;
 pub mod model;
 pub mod topic;
 
+// Layer: rules
+pub(crate) mod access_changes;
+
 // Layer: commands
 pub(crate) mod commands;
 
@@ -16,7 +19,7 @@ pub(crate) mod commands;
 use crate::access::model::PrincipalRecord;
 use crate::access::roles::Action;
 use crate::access::{HeldRoles, Resource};
-use crate::ids::{PrincipalId, RecipientId};
+use crate::ids::{InstanceId, PrincipalId, RecipientId};
 use crate::keys::history::{EventKind, EventRecord};
 use crate::state::State;
 use crate::time::EntryTime;
@@ -39,6 +42,8 @@ impl EventKind {
             Self::RotationStopped => Topic::RotationStopped,
             Self::ExpiresSoon { .. } => Topic::ExpiresSoon,
             Self::ApprovalWaits { .. } => Topic::ApprovalWaits,
+            Self::ApprovalDecided { .. } => Topic::ApprovalDecided,
+            Self::AccessChanged { .. } => Topic::AccessChanged,
             Self::Sealed => Topic::Sealed,
             Self::Unsealed => Topic::Unsealed,
             Self::AlarmRaised { .. } => Topic::AlarmRaised,
@@ -70,6 +75,8 @@ pub struct NotificationRecipient {
     topics: BTreeSet<Topic>,
     owner: PrincipalRecord,
     held: HeldRoles,
+    /// The instance of a team's subscription, for which the owner's rights do not matter.
+    team: Option<InstanceId>,
 }
 
 /// Whether `owner` holds a stored role. Roles from JWT groups do not count: they are known only during a request.
@@ -104,8 +111,8 @@ impl NotificationRecipient {
     /// Returns the recipient for a subscription; `None` if its owner no longer exists.
     pub fn of(state: &State<'_>, record: SubscriptionRecord, now: EntryTime) -> Option<Self> {
         let owner = state.principal(record.owner)?;
-        let SubscriptionRecord { id, name, to, topics, .. } = record;
-        Some(Self::new(state, (id, name), to, topics, owner, now))
+        let SubscriptionRecord { id, name, to, topics, instance: team, .. } = record;
+        Some(Self { team, ..Self::new(state, (id, name), to, topics, owner, now) })
     }
 
     fn new(
@@ -117,7 +124,7 @@ impl NotificationRecipient {
         now: EntryTime,
     ) -> Self {
         let held = HeldRoles::by(state, owner.id, &owner.groups, now.rights_ms());
-        Self { id, name, to, topics, owner, held }
+        Self { id, name, to, topics, owner, held, team: None }
     }
 
     /// Whether the recipient is a mail address rather than a webhook.
@@ -138,7 +145,8 @@ impl NotificationRecipient {
     /// Whether the owner is enabled, permanent and has a role. Otherwise events are skipped and never delivered.
     pub fn has_rights(&self) -> bool {
         // A recovery's temporary Administrator must not keep receiving notifications after it expires.
-        !self.owner.disabled && self.owner.until_ms.is_none() && !self.held.is_empty()
+        self.team.is_some()
+            || (!self.owner.disabled && self.owner.until_ms.is_none() && !self.held.is_empty())
     }
 
     /// Whether the recipient should be notified of `event`.
@@ -152,6 +160,15 @@ impl NotificationRecipient {
     }
 
     fn may_know(&self, state: &State<'_>, event: &EventRecord, now: EntryTime) -> bool {
+        if let Some(team) = self.team {
+            return !event.kind.topic().is_about_the_cluster()
+                && instance_of(state, event) == Some(team);
+        }
+        if let EventKind::ApprovalDecided { approval } = event.kind {
+            let is_own =
+                state.approval(approval).is_some_and(|it| it.requested_by == self.owner.id);
+            return is_own && event.by != Some(self.owner.id);
+        }
         if let EventKind::ApprovalWaits { approval } = event.kind {
             let waiting = state.approval(approval);
             return waiting.is_some_and(|it| approvals::awaits(state, &self.owner, &it, now));
@@ -160,8 +177,9 @@ impl NotificationRecipient {
             return deadline.concerns(state, self.owner.id, &self.held);
         }
         // Use the key's location at event time: a lookup per key and recipient would cost more than the delivery.
-        let on = match (event.key, event.instance) {
-            (Some(key), Some(instance)) => {
+        let on = match (&event.kind, event.key, event.instance) {
+            (EventKind::AccessChanged { change }, ..) => Resource::of_scope(state, change.scope),
+            (_, Some(key), Some(instance)) => {
                 Resource::Key(instance, event.ring.unwrap_or_else(|| instance.default_ring()), key)
             }
             _ => Resource::Cluster,
@@ -169,6 +187,19 @@ impl NotificationRecipient {
         let permits = |action: &Action| self.held.permit(*action, on).is_ok();
         event.kind.topic().required_actions().iter().any(permits)
     }
+}
+
+/// The instance that an event concerns.
+fn instance_of(state: &State<'_>, event: &EventRecord) -> Option<InstanceId> {
+    let scope = match &event.kind {
+        EventKind::ApprovalWaits { approval } | EventKind::ApprovalDecided { approval } => {
+            state.approval(*approval)?.scope
+        }
+        EventKind::AccessChanged { change } => change.scope,
+        EventKind::DeadlineNear { deadline } => deadline.scope,
+        _ => return event.instance,
+    };
+    Resource::of_scope(state, scope).instance()
 }
 
 /// The alarms that were raised or cleared since recipients were last notified.
@@ -216,5 +247,19 @@ impl AlarmChanges {
 impl NotifiedAlarm {
     fn is_old(self, now_ms: u64) -> bool {
         now_ms >= self.at_ms.saturating_add(limits::HOUR_MS)
+    }
+}
+
+/// The action that a caller needs on an instance to manage the subscriptions of its team.
+pub const MANAGES_TEAM: Action = Action::SetInstancePolicy;
+
+impl SubscriptionRecord {
+    /// Whether a principal with the roles `held` may see, test and remove the subscription.
+    pub fn is_managed_by(&self, principal: PrincipalId, held: &HeldRoles) -> bool {
+        let is_own = match self.instance {
+            Some(team) => held.permit(MANAGES_TEAM, Resource::Instance(team)).is_ok(),
+            None => self.owner == principal,
+        };
+        is_own || held.permit(Action::ManagePrincipals, Resource::Cluster).is_ok()
     }
 }

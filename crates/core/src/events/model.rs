@@ -1,8 +1,10 @@
 //! Records of notification subscriptions and their delivery progress.
 
 use super::topic::Topic;
+use crate::access::grant::{Scope, Subject};
+use crate::access::roles::Role;
 use crate::codec::Encodable;
-use crate::ids::{PrincipalId, RecipientId};
+use crate::ids::{InstanceId, PrincipalId, RecipientId};
 use crate::keys::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +30,9 @@ pub struct SubscriptionRecord {
     /// The creation time, in milliseconds since the Unix epoch.
     #[n(5)]
     pub created_at_ms: u64,
+    /// Set if the subscription belongs to a team. It then delivers the events of this instance, and `owner` only added it.
+    #[n(6)]
+    pub instance: Option<InstanceId>,
 }
 
 impl Encodable for SubscriptionRecord {}
@@ -44,10 +49,30 @@ pub enum NotificationDestination {
         /// The wrapped webhook URL, which often contains a secret, and the secret that signs messages.
         #[n(1)]
         wrapped: WrappedMaterial,
+        /// Set if the messages have the body that chat services accept.
+        #[n(2)]
+        is_chat: Option<bool>,
     },
     /// An email address.
     #[n(1)]
     Mail(#[n(0)] String),
+}
+
+/// A change of access, as its event has it. The audit record of the command has the details.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AccessChange {
+    /// The name of the command.
+    #[n(0)]
+    pub command: String,
+    /// Where access has changed. Those who may list access there are notified.
+    #[n(1)]
+    pub scope: Scope,
+    /// The principal or group, if there is just one.
+    #[n(2)]
+    pub subject: Option<Subject>,
+    /// The role that was bound or unbound.
+    #[n(3)]
+    pub role: Option<Role>,
 }
 
 /// The notification delivery progress of one recipient.

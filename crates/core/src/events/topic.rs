@@ -80,12 +80,23 @@ crate::named_enum::named_enum! {
     /// An object was revoked.
     #[n(22)]
     Revoked => "key.revoked",
+    /// A request was approved, rejected or withdrawn, or has expired.
+    #[n(23)]
+    ApprovalDecided => "approval.decided",
+    /// A role, a group or a credential was given or taken away.
+    #[n(24)]
+    AccessChanged => "access.changed",
 }
 
 impl Topic {
     /// Whether events with this topic concern a key.
     pub fn is_about_a_key(self) -> bool {
         self.name().starts_with("key.")
+    }
+
+    /// Whether events with this topic concern the cluster itself, and so never reach a team's subscription.
+    pub fn is_about_the_cluster(self) -> bool {
+        self.name().starts_with("cluster.") || self.name().starts_with("alarm.")
     }
 
     /// Returns the actions of which a principal must be permitted at least one to be notified about this topic.
@@ -109,7 +120,8 @@ impl Topic {
             // Every role permits `Status`, in any scope.
             Self::Recovery => &[Action::Status],
             // The recipients depend on the approval request; see `approvals::awaits`.
-            Self::ApprovalWaits => &[],
+            Self::ApprovalWaits | Self::ApprovalDecided => &[],
+            Self::AccessChanged => &[Action::ListAccess],
             // The recipients depend on the deadline; see `Deadline::concerns`.
             Self::DeadlineNear => &[],
             Self::AutoUnseal

@@ -2,7 +2,7 @@
 
 use super::check_open::is_open;
 use super::model::{DEFAULT, InstanceClosure, InstanceRecord, RingRecord};
-use crate::access::binding_limits_and_gc;
+use crate::access::{binding_limits_and_gc, services};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
@@ -46,6 +46,8 @@ pub(crate) fn add(
         sweep: None,
         rules: None,
         annotations: None,
+        login_prefixes: None,
+        exclusive_since: None,
     });
     state.put_ring(&RingRecord {
         id: id.default_ring(),
@@ -55,6 +57,7 @@ pub(crate) fn add(
         created_by: by,
         keys: 0,
         migration: None,
+        defaults: None,
     });
 }
 
@@ -110,6 +113,7 @@ pub(crate) fn remove(step: &mut ApplyContext, instance: &InstanceRecord) {
     for params in step.read().import_params_of(instance.id) {
         step.state.delete_import_params(instance.id, params.id);
     }
+    services::remove_all(step, instance);
     step.state.delete_accepted(instance.id.0);
     step.state.delete_instance(instance);
     let tombstone = Tombstone::new(instance.id, step.index, step.now_ms);

@@ -1,14 +1,18 @@
 //! Instances and key rings.
 
 use super::rules::InstanceRules;
+use crate::access::credentials::Credential;
 use crate::access::grant::Scope;
 use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Encodable;
 use crate::ids::{ImportId, InstanceId, KeyId, PrincipalId, RingId};
+use crate::keys::client_cache::MessageFormat;
 use crate::keys::lifecycle::DeletionPolicy;
 use crate::keys::wrapped::WrappedMaterial;
+use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
 
 /// An instance: the tenant boundary around a set of keys, with its own policies and names.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -55,6 +59,12 @@ pub struct InstanceRecord {
     /// The instance's annotations.
     #[n(13)]
     pub annotations: Option<Annotations>,
+    /// The starts of the logins that the team may link to its services: of `ISSUER:SUBJECT`, or of a certificate name.
+    #[n(14)]
+    pub login_prefixes: Option<BTreeSet<String>>,
+    /// The log index since which the instance's approval policy is [exclusive](crate::access::exclusive).
+    #[n(15)]
+    pub exclusive_since: Option<u64>,
 }
 
 /// The progress of a sweep over the keys of an instance.
@@ -71,6 +81,20 @@ pub struct KeyPolicySweepCursor {
 impl Encodable for InstanceRecord {}
 
 impl InstanceRecord {
+    /// Whether a login prefix of the instance covers `credential`. None covers a signing key or a pinned certificate.
+    pub(crate) fn may_link(&self, credential: &Credential) -> bool {
+        let login = match credential {
+            Credential::Certificate(name) if !credential.is_pin() => name.clone(),
+            // An issuer that is called `conclave` must not pass for a certificate name.
+            Credential::Subject { subject, .. } if subject.starts_with("//") => return false,
+            Credential::SubjectPattern { prefix, .. } if prefix.starts_with("//") => return false,
+            Credential::Subject { issuer, subject: start }
+            | Credential::SubjectPattern { issuer, prefix: start } => format!("{issuer}:{start}"),
+            Credential::Certificate(_) | Credential::SigningKey(_) => return false,
+        };
+        self.login_prefixes.iter().flatten().any(|prefix| login.starts_with(prefix))
+    }
+
     /// Whether the instance is closed and the period for reopening it has passed.
     pub fn is_over(&self, now_ms: u64) -> bool {
         self.closing.is_some_and(|closing| {
@@ -163,6 +187,42 @@ pub struct RingRecord {
     /// The imports that an approval still covers.
     #[n(6)]
     pub migration: Option<ApprovedMigration>,
+    /// The settings of new keys.
+    #[n(7)]
+    pub defaults: Option<KeyDefaults>,
+}
+
+/// The settings that a key gets from the key ring in which it is created, where they fit its kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct KeyDefaults {
+    /// See [`Self::new_algorithm`].
+    #[cbor(n(0), with = "crate::codec::optional_algorithm")]
+    pub algorithm: Option<Algorithm>,
+    /// The rotation period, which takes precedence over that of the instance.
+    #[n(1)]
+    pub rotate_every_ms: Option<u64>,
+    /// For how long clients may cache branch keys.
+    #[n(2)]
+    pub max_cache_age_s: Option<u32>,
+    /// The format of local messages, unless it is the first.
+    #[n(3)]
+    pub message_format: Option<MessageFormat>,
+}
+
+impl KeyDefaults {
+    /// The algorithm of a generated key whose request names none.
+    pub fn new_algorithm(self) -> Algorithm {
+        self.algorithm.unwrap_or(Algorithm::Aes256GcmSiv)
+    }
+
+    /// Returns these defaults without the caching that `other` does not allow.
+    pub(crate) fn caching_within(self, other: Self) -> Self {
+        Self {
+            max_cache_age_s: self.max_cache_age_s.min(other.max_cache_age_s),
+            message_format: other.message_format.and(self.message_format),
+            ..self
+        }
+    }
 }
 
 impl Encodable for RingRecord {}

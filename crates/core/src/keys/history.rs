@@ -2,6 +2,7 @@
 
 use super::lifecycle::KeyState;
 use crate::codec::Encodable;
+use crate::events::model::AccessChange;
 use crate::events::model::StandingAlarm;
 use crate::health::deadlines::Deadline;
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId, RequestId, RingId};
@@ -283,6 +284,20 @@ pub enum EventKind {
         /// Whether its bytes may be known to others.
         #[n(0)]
         is_compromised: bool,
+    },
+    /// A request no longer waits for approvals.
+    #[n(23)]
+    ApprovalDecided {
+        /// The id of the approval request.
+        #[n(0)]
+        approval: ApprovalId,
+    },
+    /// Somebody has gained or lost a role, a group or a credential.
+    #[n(24)]
+    AccessChanged {
+        /// What has changed, and for whom.
+        #[n(0)]
+        change: Box<AccessChange>,
     },
 }
 

@@ -5,6 +5,7 @@
 use super::operation::Operation;
 use super::result_form::{EncryptionTarget, VersionPart, VersionSet};
 use crate::access::roles::Action;
+use crate::approvals::policy::SignGrant;
 use aws_lc_rs::digest::{SHA256, digest};
 use minicbor::{Decode, Encode};
 
@@ -207,6 +208,16 @@ pub enum KeyUsePurpose {
         #[cbor(n(2), with = "minicbor::bytes")]
         context: Option<[u8; 32]>,
     },
+    /// Sign any messages, with any version. A request has this form instead of `Sign` or `Mac` if the key's policy says so.
+    #[n(20)]
+    Signatures {
+        /// How many, and for how long.
+        #[n(0)]
+        grant: SignGrant,
+        /// Whether the key makes MACs.
+        #[n(1)]
+        is_mac: bool,
+    },
 }
 
 impl KeyUsePurpose {
@@ -234,9 +245,9 @@ impl KeyUsePurpose {
                 Operation::GetPublicKey
             }
             Self::Export { .. } | Self::Versions { .. } => Operation::ExportKey,
-            Self::Sign { .. } => Operation::Sign,
+            Self::Sign { .. } | Self::Signatures { is_mac: false, .. } => Operation::Sign,
             Self::Verify { .. } => Operation::Verify,
-            Self::Mac { .. } => Operation::Mac,
+            Self::Mac { .. } | Self::Signatures { is_mac: true, .. } => Operation::Mac,
             Self::DecryptAsymmetric { .. } | Self::ReEncrypt { .. } => Operation::DecryptAsymmetric,
             Self::SharedSecret { .. } => Operation::DeriveSharedSecret,
             Self::Encapsulate => Operation::Encapsulate,

@@ -14,6 +14,7 @@ use crate::approvals::{
     caller_impact, evidence, lockout,
 };
 use crate::audit::{self, AuditRecordDraft};
+use crate::events::access_changes;
 use crate::ids::ApprovalId;
 use crate::mutants::Mutant;
 use crate::seal::rewrap;
@@ -29,16 +30,17 @@ pub(super) fn hold_for_approval(
     permitted: &Result<(), Refusal>,
 ) -> Result<Option<Effect>, Refusal> {
     let rules = command.rules();
-    let CommandSpec { name, given_by: RequiredCaller::Principal(action), acts_on } = rules.about()
+    let CommandSpec { name, given_by: RequiredCaller::Principal(action), .. } = rules.about()
     else {
         return Ok(None);
     };
+    let scope = command.scope(&step.read());
 
     // Returning `None` for a caller without the permission is safe, because `execute` then refuses the command.
     let may_ask = match permitted {
         Ok(()) => true,
         Err(_) => {
-            let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
+            let on = Resource::in_scope(scope, step.key.as_ref());
             approvals::may_request(&step.read(), who, action, on, step.time.rights_ms()).is_ok()
         }
     };
@@ -51,7 +53,7 @@ pub(super) fn hold_for_approval(
     let (stake, takes_two) = caller_impact::judge(step, who, command);
     let check = ApprovalCheckInput {
         action,
-        scope: acts_on.scope(),
+        scope,
         stake: &stake,
         implied: &implied_actions(step, rules),
         takes_two,
@@ -76,7 +78,8 @@ pub(super) fn hold_for_approval(
     }
 
     // Approvers are not asked about a command that would fail anyway.
-    let encoded = codec::encode(command);
+    let encoded =
+        codec::encode(approvals::several_uses(command, &needs).as_ref().unwrap_or(command));
     let would_work = approvals::dry_run_command(step, who, rules);
     // A key use takes place on a node. Its approval is a grant, which the same command consumes when it is sent again.
     if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
@@ -129,7 +132,7 @@ fn implied_actions(step: &ApplyContext, rules: &dyn CommandRules) -> Vec<Implied
 /// audit record, before that of the final approval.
 pub(super) fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Result<Effect, Refusal> {
     let record = step.read().approval(id);
-    let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
+    let mut record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
     debug_assert!(!record.state.is_over() || Mutant::DoneAgain.active(), "a request executes once");
     // The wrapping key may have rotated since the request, so its material is taken in the present form.
     let command = rewrap::command_of(&step.read(), &record);
@@ -174,6 +177,7 @@ pub(super) fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Resul
     audit::append_with(step.state, step.machine, draft, None, facts);
     step.result_facts = facts_of_vote;
 
+    record.uses = approvals::granted_uses(step, &command);
     approvals::end(step, record, state);
     Ok(Effect::Approval { approval: id, complete: true })
 }
@@ -195,6 +199,9 @@ pub(crate) fn execute_as_requester(
     if authority::covers_request(&step.read(), record, step.time.rights_ms()) {
         who = who.acting_as_administrator();
     }
+    if record.is_for_own_role() && !who.is_suspended() {
+        who = who.asking_for_role();
+    }
 
     step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
     let on = Resource::in_scope(record.scope, step.key.as_ref());
@@ -205,7 +212,9 @@ pub(crate) fn execute_as_requester(
     let implied = implied_actions(step, rules);
     step.approval = Some(record.id);
     let (stake, takes_two) = caller_impact::judge(step, &who, command);
-    if !record.was_asked_for(&step.read(), &stake, &implied, takes_two) {
+    // The name of a new service can meanwhile lead to another instance.
+    let has_moved = command.scope(&step.read()) != record.scope;
+    if has_moved || !record.was_asked_for(&step.read(), &stake, &implied, takes_two) {
         step.approval = None;
         return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
     }
@@ -218,5 +227,6 @@ pub(crate) fn execute_as_requester(
 
     let effect = applied?;
     accepted_approvers::accept_newcomer(step, record);
+    access_changes::announce(step, command, &effect);
     Ok(effect)
 }

@@ -182,6 +182,8 @@ commands! {
     108 = AcknowledgeDeletions,
     109 = ConfigureKey,
     110 = RecordDestroyedDisk since 16,
+    111 = OnboardTeam since 16,
+    112 = SetRingDefaults since 16,
 }
 
 /// Matches the commands that need no role, and those of custodians and of the cluster. No approval policy applies to them.

@@ -13,6 +13,6 @@ pub(crate) fn audits_credentials(step: &ApplyContext) -> bool {
 pub(crate) fn facts(step: &mut ApplyContext, command: &Command, is_refused: bool) -> AuditFacts {
     let results = std::mem::take(&mut step.result_facts);
     let mut facts = command.add_facts(results, step.machine.feature_level(), is_refused);
-    audit::placement::add(step, command.rules().about().acts_on, &mut facts);
+    audit::placement::add(step, command.rules().target(&step.read()), &mut facts);
     facts
 }

@@ -92,6 +92,7 @@ command_names! {
     NoteBackup
     NoteDeliveries
     OnboardPrincipal
+    OnboardTeam
     ObjectToRecovery
     OpeningState
     PromoteMember
@@ -143,6 +144,7 @@ command_names! {
     SetKeyPolicy
     SetMail
     SetQuota
+    SetRingDefaults
     DemoteMember
     InviteWitness
     PreferSite

@@ -7,7 +7,8 @@ use super::outcome::{Effect, Refusal};
 use super::permission::{permit, permit_widening};
 use crate::access::Authenticated;
 use crate::approvals::removal::authority;
-use crate::approvals::{bulk, lockout};
+use crate::approvals::{bulk, lockout, own_role};
+use crate::events::access_changes;
 
 /// Executes a command if the caller is authorized and any required approvals are present. Every proposed command passes
 /// through here, so its key's due timers always run and its permission is always checked.
@@ -23,7 +24,11 @@ pub(crate) fn execute(
     // An approver may stop or remove another principal without being an Administrator, who could otherwise not be stopped.
     let is_covered = authority::covers(&step.read(), who, command, step.time.rights_ms());
     let as_administrator = is_covered.then(|| who.acting_as_administrator());
-    let who = as_administrator.as_ref().unwrap_or(who);
+    // A person may ask for a role without the right to grant it. Such a command always waits.
+    let is_asking = step.reason.is_some()
+        && own_role::may_ask(&step.read(), who, command, step.time.rights_ms());
+    let as_asking = is_asking.then(|| who.asking_for_role());
+    let who = as_asking.as_ref().or(as_administrator.as_ref()).unwrap_or(who);
 
     // A missing permission is not final yet: a Writer may still request the deletion of a key.
     let permitted = permit(step, who, rules);
@@ -44,6 +49,9 @@ pub(crate) fn execute(
     match rules.apply(step, who)? {
         // The last vote runs the command in the same entry, so that nothing can change in between.
         Effect::Approval { approval, complete: true } => execute_approved(step, approval),
-        effect => Ok(effect),
+        effect => {
+            access_changes::announce(step, command, &effect);
+            Ok(effect)
+        }
     }
 }

@@ -3,7 +3,7 @@
 use super::context::ApplyContext;
 use super::entry::Caller;
 use super::outcome::Refusal;
-use super::rules::{CommandRules, CommandSpec, RequiredCaller};
+use super::rules::{CommandRules, RequiredCaller};
 use crate::access::caller::CredentialRef;
 use crate::access::{self, Authenticated, HeldRoles, Resource};
 
@@ -13,7 +13,7 @@ pub(crate) fn permit(
     who: &Authenticated,
     command: &dyn CommandRules,
 ) -> Result<(), Refusal> {
-    let CommandSpec { given_by, acts_on, .. } = command.about();
+    let given_by = command.about().given_by;
     if command.issues_credentials() && who.is_in_session() {
         return Err(Refusal::InSession);
     }
@@ -29,8 +29,8 @@ pub(crate) fn permit(
         (RequiredCaller::Cluster | RequiredCaller::Custodian | RequiredCaller::AnyPrincipal, _)
         | (_, Caller::Cluster) => Err(Refusal::WrongCaller),
         (RequiredCaller::Principal(action), _) => {
-            let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
             let (state, now_ms) = (step.read(), step.time.rights_ms());
+            let on = Resource::in_scope(command.target(&state).scope(), step.key.as_ref());
             access::authorize_in_context(&state, who, action, on, access::CHECKED_BY_NODE, now_ms)
                 .map(|_| ())
         }
@@ -43,13 +43,10 @@ pub(crate) fn permit_widening(
     who: &Authenticated,
     command: &dyn CommandRules,
 ) -> Result<(), Refusal> {
-    let CommandSpec { given_by: RequiredCaller::Principal(action), acts_on, .. } = command.about()
-    else {
-        return Ok(());
-    };
+    let RequiredCaller::Principal(action) = command.about().given_by else { return Ok(()) };
     if !command.widens_rights(step) {
         return Ok(());
     }
-    let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
+    let on = Resource::in_scope(command.target(&step.read()).scope(), step.key.as_ref());
     HeldRoles::of(&step.read(), who, step.time.rights_ms()).permit_unrestricted(action, on)
 }

@@ -15,12 +15,18 @@ use crate::approvals::privilege_impact::{ImpliedAction, PrivilegeImpact};
 use crate::audit::attributes::AuditFacts;
 use crate::ids::{ApprovalId, KeyId};
 use crate::restore::command_rules::RestoreRule;
+use crate::state::State;
 use std::fmt;
 
 /// The interface through which the state machine authorizes, audits and applies a command.
 pub(crate) trait CommandRules {
     /// Returns the command's name, its permitted callers and its target.
     fn about(&self) -> CommandSpec;
+
+    /// Returns the target on which the caller is authorized. That of a command on a service is only known from the state.
+    fn target(&self, _: &State<'_>) -> CommandTarget {
+        self.about().acts_on
+    }
 
     /// Returns the command's privilege impact, which can require approvals even if no policy covers its action.
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -75,7 +81,7 @@ pub(crate) struct CommandSpec {
     /// The command's name in audit records and key histories.
     pub(crate) name: CommandName,
     pub(crate) given_by: RequiredCaller,
-    /// The resource on which the caller's permission is checked.
+    /// The target, unless [`CommandRules::target`] finds a narrower one.
     pub(crate) acts_on: CommandTarget,
 }
 
@@ -163,6 +169,11 @@ impl Command {
         payload!(self)
     }
 
+    /// The scope in which the caller needs the command's action.
+    pub fn scope(&self, state: &State<'_>) -> Scope {
+        self.rules().target(state).scope()
+    }
+
     /// The feature level that the cluster must have before this command is proposed.
     pub fn since(&self) -> u32 {
         self.kind_since().max(self.rules().since())
@@ -185,6 +196,7 @@ impl Command {
             Self::SetSuspension(set) => set.suspended,
             Self::SetVersionEnabled(set) => !set.enabled,
             Self::SetGroupMember(set) => !set.member,
+            Self::OnboardTeam(team) => !team.gives_access(),
             Self::ChangeKeys(change) => change.action == BulkAction::Disable,
             Self::Seal(_)
             | Self::DisableKey(_)

@@ -15,7 +15,7 @@ use crate::codec::{self, Encodable};
 use crate::events::model::SubscriptionRecord;
 use crate::ids::{RecipientId, RingId};
 use crate::instances::model::{
-    ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, Quota,
+    ImportParams, InstanceClosure, InstanceRecord, KeyDefaults, KeyStateCounts, Quota, RingRecord,
 };
 use crate::instances::rules::InstanceRules;
 use crate::keys::client_cache::MessageFormat;
@@ -105,6 +105,10 @@ pub(super) enum LedgerFact {
         /// Format 2 does not record it, because no instance could be renamed.
         #[n(7)]
         name: Option<String>,
+        #[n(8)]
+        login_prefixes: Option<BTreeSet<String>>,
+        #[n(9)]
+        exclusive: Option<bool>,
     },
     /// The number of keys in an instance, used to report how many a backup lacks.
     #[n(8)]
@@ -163,6 +167,9 @@ pub(super) enum LedgerFact {
     /// The origin of the cluster, followed by those of its ancestors.
     #[n(16)]
     Ancestry(#[n(0)] Vec<ClusterOrigin>),
+    /// A key ring whose defaults were set.
+    #[n(17)]
+    RingDefaults(#[n(0)] KeyDefaults),
 }
 
 impl Encodable for LedgerFact {}
@@ -316,7 +323,11 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
                 .then_some(LedgerFact::Version { enabled, reserved, public_only })
         },
         Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
-        Table::Rings | Table::AccessDocuments => |_, _| Some(LedgerFact::Exists),
+        Table::AccessDocuments => |_, _| Some(LedgerFact::Exists),
+        Table::Rings => |_, value| {
+            let defaults = decode_record::<RingRecord>(value).defaults;
+            Some(defaults.map_or(LedgerFact::Exists, LedgerFact::RingDefaults))
+        },
         Table::Tombstones => |_, value| match decode_record::<Tombstone>(value).drops_history {
             Some(true) => Some(LedgerFact::DroppedHistory),
             _ => Some(LedgerFact::Exists),
@@ -331,6 +342,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
                 sweep,
                 rules,
                 annotations,
+                login_prefixes,
+                exclusive_since,
                 ..
             } = decode_record(value);
             let covers_keys = sweep.is_some_and(|sweep| sweep.covers);
@@ -343,6 +356,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
                 rules,
                 disables_upsert: Some(disables_upsert(annotations.as_ref())),
                 name: Some(name),
+                login_prefixes,
+                exclusive: exclusive_since.map(|_| true),
             })
         },
         Table::InstanceCounts => |_, value| {

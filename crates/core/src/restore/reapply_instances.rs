@@ -39,6 +39,8 @@ pub(super) fn instance(
         rules,
         disables_upsert,
         name,
+        login_prefixes,
+        exclusive,
     }) = merge.fact(Table::Instances, key)
     {
         // A ledger is not signed, so it must not decide to which keys a name leads.
@@ -56,6 +58,12 @@ pub(super) fn instance(
             merge.count(ReappliedChange::InstancePolicies);
         }
         merge.tighten_tenant(step, &mut instance.approvals, approvals);
+        let since = instance.exclusive_since.or(exclusive.map(|_| step.index));
+        let since = since.filter(|_| instance.approvals.is_some());
+        merge.set(ReappliedChange::ApprovalPolicies, &mut instance.exclusive_since, since);
+        let kept = instance.login_prefixes.as_ref().zip(login_prefixes.as_ref());
+        let kept = kept.map(|(earlier, later)| earlier & later).filter(|all| !all.is_empty());
+        merge.set(ReappliedChange::InstancePolicies, &mut instance.login_prefixes, kept);
         let later = if merge.may_relax { later } else { closing.or(later) };
         match (closing, later) {
             (None, Some(_)) => {
@@ -97,9 +105,16 @@ fn lower_quota(earlier: Quota, later: Quota) -> Option<Quota> {
     Some(Quota { keys, calls_per_second }).filter(|quota| *quota != Quota::default())
 }
 
-/// Reapplies a key ring's deletion, unless the ring has keys. Default rings are deleted with their instance.
+/// Reapplies stricter defaults of a key ring, or its deletion unless it has keys. Default rings are deleted with their instance.
 pub(super) fn ring(step: &mut ApplyContext, merge: &mut RestoreContext, key: &[u8], value: &[u8]) {
-    let ring: RingRecord = decode_record(value);
+    let mut ring: RingRecord = decode_record(value);
+    if let Some(LedgerFact::RingDefaults(later)) = merge.fact(Table::Rings, key)
+        && let Some(earlier) = ring.defaults
+    {
+        let stricter = Some(earlier.caching_within(later));
+        merge.set(ReappliedChange::InstancePolicies, &mut ring.defaults, stricter);
+        step.state.put_ring(&ring);
+    }
     let can_go = ring.keys == 0 && ring.id != ring.instance.default_ring();
     if can_go
         && merge.is_removed(Table::Rings, key)

@@ -1,11 +1,13 @@
-//! Access to the index of credentials, and to their last uses.
+//! Access to the indexes of credentials and services, and to the last uses of credentials.
 
 use super::record_store::Table;
 use super::table_keys::prefix_end;
 use super::{State, StateMut, decode_record};
 use crate::access::last_use::CredentialUseRecord;
+use crate::access::model::PrincipalRecord;
 use crate::approvals::signing::SigningKey;
 use crate::ids::PrincipalId;
+use crate::instances::model::InstanceRecord;
 use std::ops::Bound;
 
 impl State<'_> {
@@ -23,6 +25,15 @@ impl State<'_> {
             (String::from_utf8_lossy(&id).into_owned(), decode_record(&owner))
         };
         found.into_iter().map(entry).collect()
+    }
+
+    /// Returns the services of an instance, in order of their names.
+    pub(crate) fn services(&self, instance: &InstanceRecord) -> Vec<PrincipalRecord> {
+        // The character `0` follows the slash.
+        let [from, to] = ["/", "0"].map(|end| [&instance.name, end].concat().into_bytes());
+        let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
+        let names = self.0.range(Table::PrincipalNames, from, to, usize::MAX);
+        names.into_iter().filter_map(|(_, id)| self.principal(decode_record(&id))).collect()
     }
 
     /// Returns the id of the credential that has the same key pair as `key`, as a security key or as an ordinary one.

@@ -3,11 +3,13 @@
 
 use super::digest::TouchedRecordKey;
 use super::record_store::{RecordsRead, Table};
+use super::table_keys::pair_key;
 use crate::access::grant::{Scope, Subject};
 use crate::access::issuers::IssuerRecord;
 use crate::access::login::{Login, LoginRevocations};
 use crate::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::{AccessLookup, Resource};
+use crate::approvals::entitlement::AcceptedEntitlementsRecord;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::instances::model::InstanceRecord;
@@ -48,12 +50,13 @@ struct InstanceIndex {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct AccessIndex {
     principals: PersistentMap<PrincipalId, Arc<PrincipalRecord>>,
-    names: PersistentMap<String, PrincipalId>,
     credentials: PersistentMap<String, PrincipalId>,
     issuers: PersistentMap<String, Arc<IssuerRecord>>,
     tokens: PersistentMap<TokenId, Arc<TokenRecord>>,
     revoked_logins: PersistentMap<Uuid, Arc<LoginRevocations>>,
     bindings: PersistentMap<Subject, Vec<BindingRecord>>,
+    /// By the key of their record.
+    accepted: PersistentMap<Vec<u8>, Arc<AcceptedEntitlementsRecord>>,
 }
 
 impl StateView {
@@ -94,11 +97,11 @@ impl StateView {
                 Table::Meta if key == state::SEAL => next.seal = state.seal().map(Arc::new),
                 Table::Meta if key == state::MEMBERS => next.members = Arc::new(state.members()),
                 Table::Principals
-                | Table::PrincipalNames
                 | Table::CertificateNames
                 | Table::Tokens
                 | Table::LoginRevocations
                 | Table::Issuers
+                | Table::Accepted
                 | Table::Bindings => Arc::make_mut(&mut next.access).follow(&state, *table, key),
                 Table::Instances | Table::InstanceNames => {
                     Arc::make_mut(&mut next.instances).follow(&state, *table, key);
@@ -151,9 +154,10 @@ impl StateView {
         let AccessIndex {
             bindings: _,
             principals: _,
-            names: _,
             credentials: _,
-            issuers: _,
+            issuers,
+            // Acceptances only permit more.
+            accepted: _,
             tokens: _,
             revoked_logins: _,
         } = &**access;
@@ -162,6 +166,8 @@ impl StateView {
 
         if *feature_level != earlier.feature_level
             || *approvals != earlier.approvals
+            // An exclusive policy has not accepted the new settings of an issuer.
+            || (!Arc::ptr_eq(access, &earlier.access) && *issuers != earlier.access.issuers)
             || seal.as_ref().map_or(0, |seal| seal.generation) != earlier.generation()
         {
             return BTreeSet::from([Scope::Cluster]);
@@ -224,11 +230,6 @@ impl StateView {
     pub fn issuers(&self) -> impl Iterator<Item = &Arc<IssuerRecord>> {
         self.access.issuers.values()
     }
-
-    /// The principal with this name.
-    pub fn principal_named(&self, name: &str) -> Option<PrincipalId> {
-        self.access.names.get(name).copied()
-    }
 }
 
 impl AccessLookup for StateView {
@@ -246,6 +247,19 @@ impl AccessLookup for StateView {
 
     fn issuer_added_again_at(&self, name: &str) -> Option<u64> {
         self.access.issuers.get(name)?.added_again_at
+    }
+
+    fn issuer_changed_at(&self, name: &str) -> Option<u64> {
+        self.access.issuers.get(name)?.changed_at
+    }
+
+    fn exclusive_since(&self, instance: InstanceId) -> Option<u64> {
+        self.instance(instance)?.exclusive_since
+    }
+
+    fn accepted_in(&self, instance: InstanceId, principal: PrincipalId) -> BTreeSet<u64> {
+        let found = self.access.accepted.get(&pair_key(instance.bytes(), principal.bytes())[..]);
+        found.map(|record| record.0.clone()).unwrap_or_default()
     }
 
     fn has_issuer(&self, name: &str) -> bool {
@@ -300,7 +314,6 @@ impl AccessIndex {
     fn load(state: &State<'_>) -> Self {
         let mut access = Self::default();
         for record in state.principals(None, usize::MAX) {
-            access.names.insert_mut(record.name.clone(), record.id);
             for credential in record.credentials() {
                 access.credentials.insert_mut(credential.id(), record.id);
             }
@@ -316,6 +329,11 @@ impl AccessIndex {
                 break;
             }
             access.revoked_logins.insert_mut(id_of(&key), Arc::new(state::decode_record(&value)));
+        }
+        for (key, value) in
+            state.0.range(Table::Accepted, Bound::Unbounded, Bound::Unbounded, usize::MAX)
+        {
+            access.accepted.insert_mut(key, Arc::new(state::decode_record(&value)));
         }
         for record in state.issuers() {
             access.issuers.insert_mut(record.name.clone(), Arc::new(record));
@@ -334,10 +352,6 @@ impl AccessIndex {
                 let id = PrincipalId(id_of(key));
                 set(&mut self.principals, id, state.principal(id).map(Arc::new));
             }
-            Table::PrincipalNames => {
-                let name = text_of(key);
-                set(&mut self.names, name.to_owned(), state.principal_named(name));
-            }
             Table::CertificateNames => {
                 let id = text_of(key);
                 set(&mut self.credentials, id.to_owned(), state.owner_of(id));
@@ -345,6 +359,9 @@ impl AccessIndex {
             Table::Issuers => {
                 let name = text_of(key);
                 set(&mut self.issuers, name.to_owned(), state.issuer(name).map(Arc::new));
+            }
+            Table::Accepted => {
+                set(&mut self.accepted, key.to_vec(), state.read(table, key).map(Arc::new));
             }
             Table::Tokens => {
                 let id = TokenId(id_of(key));

@@ -163,3 +163,6 @@ pub const MAX_CHAIN_BYTES: usize = 32 * 1024;
 
 /// Maximum size of a file with a chain or a request. It allows for PEM in UTF-16, with explanatory text.
 pub const MAX_SAVED_CHAIN: usize = 8 * MAX_CHAIN_BYTES;
+
+/// The size of a report that a node computes for a team, as JSON.
+pub const MAX_INSTANCE_REPORT: usize = 32 << 20;

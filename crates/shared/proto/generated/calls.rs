@@ -19,6 +19,16 @@ const PATH: &'static str = "/conclave.v1.Access/OnboardPrincipal";
 const EFFECT: Effect = Effect::Change;
 const LEVELS: &'static [RequiredLevel] = &[(&[], 15), (&[16], 16)];
 }
+/// `conclave.v1.Access/OnboardTeam`.
+#[derive(Clone, Copy, Debug)]
+pub struct OnboardTeam;
+impl Rpc for OnboardTeam {
+type Request = crate::v1::OnboardTeamRequest;
+type Answer = crate::v1::OnboardTeamAnswer;
+const PATH: &'static str = "/conclave.v1.Access/OnboardTeam";
+const EFFECT: Effect = Effect::Change;
+const LEVELS: &'static [RequiredLevel] = &[(&[], 16)];
+}
 /// `conclave.v1.Access/GetPrincipal`.
 #[derive(Clone, Copy, Debug)]
 pub struct GetPrincipal;
@@ -424,6 +434,7 @@ const LEVELS: &'static [RequiredLevel] = &[(&[], 15)];
 macro_rules! access_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_principal(CreatePrincipalRequest) -> PrincipalAnswer: CreatePrincipal;
 onboard_principal(OnboardPrincipalRequest) -> PrincipalAnswer: OnboardPrincipal;
+onboard_team(OnboardTeamRequest) -> OnboardTeamAnswer: OnboardTeam;
 get_principal(GetPrincipalRequest) -> PrincipalAnswer: GetPrincipal;
 list_principals(ListPrincipalsRequest) -> ListPrincipalsAnswer: ListPrincipals;
 update_principal(UpdatePrincipalRequest) -> PrincipalAnswer: UpdatePrincipal;
@@ -1088,6 +1099,16 @@ const PATH: &'static str = "/conclave.v1.Instances/CreateKeyRing";
 const EFFECT: Effect = Effect::Change;
 const LEVELS: &'static [RequiredLevel] = &[(&[], 15)];
 }
+/// `conclave.v1.Instances/SetKeyRingDefaults`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetKeyRingDefaults;
+impl Rpc for SetKeyRingDefaults {
+type Request = crate::v1::SetKeyRingDefaultsRequest;
+type Answer = crate::v1::KeyRingAnswer;
+const PATH: &'static str = "/conclave.v1.Instances/SetKeyRingDefaults";
+const EFFECT: Effect = Effect::Change;
+const LEVELS: &'static [RequiredLevel] = &[(&[], 16)];
+}
 /// `conclave.v1.Instances/ListKeyRings`.
 #[derive(Clone, Copy, Debug)]
 pub struct ListKeyRings;
@@ -1142,6 +1163,7 @@ close_instance(InstanceRequest) -> InstanceAnswer: CloseInstance;
 retire_instance(InstanceRequest) -> InstanceAnswer: RetireInstance;
 reopen_instance(InstanceRequest) -> InstanceAnswer: ReopenInstance;
 create_key_ring(KeyRingRequest) -> KeyRingAnswer: CreateKeyRing;
+set_key_ring_defaults(SetKeyRingDefaultsRequest) -> KeyRingAnswer: SetKeyRingDefaults;
 list_key_rings(ListKeyRingsRequest) -> ListKeyRingsAnswer: ListKeyRings;
 delete_key_ring(DeleteKeyRingRequest) -> DeletedAnswer: DeleteKeyRing;
 set_deletion_floor(SetDeletionFloorRequest) -> DeletionFloorAnswer: SetDeletionFloor;
@@ -1986,7 +2008,7 @@ type Request = crate::v1::SetApprovalPolicyRequest;
 type Answer = crate::v1::ApprovalPolicyAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/SetApprovalPolicy";
 const EFFECT: Effect = Effect::Change;
-const LEVELS: &'static [RequiredLevel] = &[(&[], 15), (&[11], 16), (&[12], 16), (&[13], 16)];
+const LEVELS: &'static [RequiredLevel] = &[(&[], 15), (&[11], 16), (&[12], 16), (&[13], 16), (&[14], 16), (&[15], 16), (&[16], 16)];
 }
 /// `conclave.v1.Approvals/RemoveApprovalPolicy`.
 #[derive(Clone, Copy, Debug)]
@@ -2136,12 +2158,23 @@ const PATH: &'static str = "/conclave.v1.Audit/ReadReportData";
 const EFFECT: Effect = Effect::None;
 const LEVELS: &'static [RequiredLevel] = &[(&[], 15)];
 }
+/// `conclave.v1.Audit/GetInstanceReport`.
+#[derive(Clone, Copy, Debug)]
+pub struct GetInstanceReport;
+impl Rpc for GetInstanceReport {
+type Request = crate::v1::GetInstanceReportRequest;
+type Answer = crate::v1::GetInstanceReportAnswer;
+const PATH: &'static str = "/conclave.v1.Audit/GetInstanceReport";
+const EFFECT: Effect = Effect::None;
+const LEVELS: &'static [RequiredLevel] = &[(&[], 16)];
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! audit_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 list_audit(ListAuditRequest) -> ListAuditAnswer: ListAudit;
 read_audit(ReadAuditRequest) -> ReadAuditAnswer: ReadAudit;
 read_report_data(ReadReportDataRequest) -> ReadReportDataAnswer: ReadReportData;
+get_instance_report(GetInstanceReportRequest) -> GetInstanceReportAnswer: GetInstanceReport;
 } }; }
 /// `conclave.v1.Events/AddSubscription`.
 #[derive(Clone, Copy, Debug)]
@@ -2151,7 +2184,7 @@ type Request = crate::v1::AddSubscriptionRequest;
 type Answer = crate::v1::SubscriptionAnswer;
 const PATH: &'static str = "/conclave.v1.Events/AddSubscription";
 const EFFECT: Effect = Effect::Change;
-const LEVELS: &'static [RequiredLevel] = &[(&[], 15)];
+const LEVELS: &'static [RequiredLevel] = &[(&[], 15), (&[3, 3], 16), (&[6], 16)];
 }
 /// `conclave.v1.Events/ListSubscriptions`.
 #[derive(Clone, Copy, Debug)]
@@ -2340,6 +2373,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::OnboardPrincipalRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::OnboardTeamRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::PreferSiteRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -2421,6 +2457,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::SetKeyPolicyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::SetKeyRingDefaultsRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::SetMessageFormatRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -2471,6 +2510,7 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 macro_rules! public_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_principal(CreatePrincipalRequest) -> PrincipalAnswer: CreatePrincipal;
 onboard_principal(OnboardPrincipalRequest) -> PrincipalAnswer: OnboardPrincipal;
+onboard_team(OnboardTeamRequest) -> OnboardTeamAnswer: OnboardTeam;
 get_principal(GetPrincipalRequest) -> PrincipalAnswer: GetPrincipal;
 list_principals(ListPrincipalsRequest) -> ListPrincipalsAnswer: ListPrincipals;
 update_principal(UpdatePrincipalRequest) -> PrincipalAnswer: UpdatePrincipal;
@@ -2568,6 +2608,7 @@ close_instance(InstanceRequest) -> InstanceAnswer: CloseInstance;
 retire_instance(InstanceRequest) -> InstanceAnswer: RetireInstance;
 reopen_instance(InstanceRequest) -> InstanceAnswer: ReopenInstance;
 create_key_ring(KeyRingRequest) -> KeyRingAnswer: CreateKeyRing;
+set_key_ring_defaults(SetKeyRingDefaultsRequest) -> KeyRingAnswer: SetKeyRingDefaults;
 list_key_rings(ListKeyRingsRequest) -> ListKeyRingsAnswer: ListKeyRings;
 delete_key_ring(DeleteKeyRingRequest) -> DeletedAnswer: DeleteKeyRing;
 set_deletion_floor(SetDeletionFloorRequest) -> DeletionFloorAnswer: SetDeletionFloor;
@@ -2661,13 +2702,14 @@ withdraw_approval(DecideRequest) -> ApprovalAnswer: WithdrawApproval;
 list_audit(ListAuditRequest) -> ListAuditAnswer: ListAudit;
 read_audit(ReadAuditRequest) -> ReadAuditAnswer: ReadAudit;
 read_report_data(ReadReportDataRequest) -> ReadReportDataAnswer: ReadReportData;
+get_instance_report(GetInstanceReportRequest) -> GetInstanceReportAnswer: GetInstanceReport;
 add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer: AddSubscription;
 list_subscriptions(ListSubscriptionsRequest) -> ListSubscriptionsAnswer: ListSubscriptions;
 remove_subscription(RemoveSubscriptionRequest) -> SubscriptionAnswer: RemoveSubscription;
 test_subscription(TestSubscriptionRequest) -> TestSubscriptionAnswer: TestSubscription;
 } }; }
 /// Another node would start over, so one attempt gets all the time.
-pub const SLOW_CALLS: &[&str] = &["/conclave.v1.Access/SuggestRoles", "/conclave.v1.Keys/CreateImportParams", "/conclave.v1.Keys/RotateKey"];
+pub const SLOW_CALLS: &[&str] = &["/conclave.v1.Access/SuggestRoles", "/conclave.v1.Keys/CreateImportParams", "/conclave.v1.Keys/RotateKey", "/conclave.v1.Audit/GetInstanceReport"];
 /// These are slow calls if the request asks for an RSA key.
 pub const GENERATING_CALLS: &[&str] = &["/conclave.v1.Keys/CreateKey", "/conclave.v1.Crypto/GenerateDataKeyPair"];
 /// An SDK waits longer before it tries another node.

@@ -28,6 +28,9 @@ pub struct Principal {
     /// True if the principal is suspended, so that its roles count only for approvals.
     #[prost(bool, tag = "9")]
     pub suspended: bool,
+    /// Name of the instance to which the principal belongs, if it is a service.
+    #[prost(string, tag = "10")]
+    pub instance: ::prost::alloc::string::String,
 }
 /// The key ring of a principal's new keys in one instance, unless a request names another.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -94,7 +97,8 @@ pub struct CreatePrincipalRequest {
     /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`.
+    /// Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`. `INSTANCE/NAME` creates a service that belongs to
+    /// that instance. The Administrator of an instance creates only services, and can omit the instance.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// Optional SAN URI of the client certificates that authenticate as this principal.
@@ -180,6 +184,35 @@ pub struct PinDetails {
     /// The KMIP port in the client's configuration, which a suggested renewal repeats. Zero for the default port.
     #[prost(uint32, tag = "5")]
     pub port: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OnboardTeamRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// ID or name of the team's instance.
+    #[prost(string, tag = "2")]
+    pub instance: ::prost::alloc::string::String,
+    /// Up to 8 people, with their credentials and roles. Their request IDs are ignored.
+    #[prost(message, repeated, tag = "3")]
+    pub people: ::prost::alloc::vec::Vec<OnboardPrincipalRequest>,
+    /// The team may link every login that starts with one of these to its services. `ISSUER:START` must end in `:` or `/`, and
+    /// `conclave://CLUSTER/principal/START` in `.`, `-` or `_`.
+    #[prost(string, repeated, tag = "4")]
+    pub add_login_prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Login prefixes to take away. The services lose the logins under them.
+    #[prost(string, repeated, tag = "5")]
+    pub remove_login_prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OnboardTeamAnswer {
+    /// Log index of the change.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
+    #[prost(bool, tag = "2")]
+    pub replayed: bool,
 }
 /// A role binding that `OnboardPrincipal` creates.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -852,7 +885,7 @@ pub struct BindRoleRequest {
     pub role: ::prost::alloc::string::String,
     /// `cluster`, `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and aliases are resolved
     /// in the instance that the metadata `x-conclave-instance` selects, which is also the default scope. Without it, the
-    /// scope is required if the cluster has several instances. Administrator and Operator default to `cluster`.
+    /// scope is required if the cluster has several instances. Operator, and an Administrator without that metadata, default to `cluster`.
     #[prost(string, tag = "5")]
     pub scope: ::prost::alloc::string::String,
     /// Optional expiry time of the binding.
@@ -1394,6 +1427,32 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "OnboardPrincipal"));
             self.inner.unary(req, path, codec).await
         }
+        /// Onboards the people of a team, and changes the login prefixes of its instance. All parts take effect or none does,
+        /// and one approval request covers them. The caller needs `ManagePrincipals` on the cluster. Requires feature level 16.
+        pub async fn onboard_team(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OnboardTeamRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OnboardTeamAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/OnboardTeam",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "OnboardTeam"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns a principal with its groups and credentials. Clients send it at any feature level.
         pub async fn get_principal(
             &mut self,
@@ -1419,7 +1478,8 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "GetPrincipal"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists all principals, including disabled ones. Clients send it at any feature level.
+        /// Lists the principals, including disabled ones. With `ListAccess` only on instances, the caller gets their services.
+        /// Clients send it at any feature level.
         pub async fn list_principals(
             &mut self,
             request: impl tonic::IntoRequest<super::ListPrincipalsRequest>,
@@ -2414,12 +2474,22 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::OnboardPrincipalRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
+        /// Onboards the people of a team, and changes the login prefixes of its instance. All parts take effect or none does,
+        /// and one approval request covers them. The caller needs `ManagePrincipals` on the cluster. Requires feature level 16.
+        async fn onboard_team(
+            &self,
+            request: tonic::Request<super::OnboardTeamRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OnboardTeamAnswer>,
+            tonic::Status,
+        >;
         /// Returns a principal with its groups and credentials. Clients send it at any feature level.
         async fn get_principal(
             &self,
             request: tonic::Request<super::GetPrincipalRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
-        /// Lists all principals, including disabled ones. Clients send it at any feature level.
+        /// Lists the principals, including disabled ones. With `ListAccess` only on instances, the caller gets their services.
+        /// Clients send it at any feature level.
         async fn list_principals(
             &self,
             request: tonic::Request<super::ListPrincipalsRequest>,
@@ -2853,6 +2923,51 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = OnboardPrincipalSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/OnboardTeam" => {
+                    #[allow(non_camel_case_types)]
+                    struct OnboardTeamSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::OnboardTeamRequest>
+                    for OnboardTeamSvc<T> {
+                        type Response = super::OnboardTeamAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OnboardTeamRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::onboard_team(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OnboardTeamSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5348,8 +5463,8 @@ pub struct CreateKeyRequest {
     /// Optional name of the key: 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID.
     #[prost(string, tag = "2")]
     pub alias: ::prost::alloc::string::String,
-    /// Optional. Default: "aes-256-gcm-siv". "secret" creates 32 random bytes that Conclave stores but does not encrypt
-    /// with; a secret is always exportable. Others include "ed25519", "ecdsa-p256", "rsa-2048", "ml-dsa-65" and
+    /// Optional. Default: that of the key ring, or else "aes-256-gcm-siv". "secret" creates 32 random bytes that Conclave
+    /// stores but does not encrypt with; a secret is always exportable. Others include "ed25519", "ecdsa-p256", "rsa-2048", "ml-dsa-65" and
     /// "hmac-sha256"; the error for an unknown name lists all.
     #[prost(string, tag = "3")]
     pub algorithm: ::prost::alloc::string::String,
@@ -10570,6 +10685,9 @@ pub struct Instance {
     /// What to know about the KMIP objects of the instance before closing it, if it has any. Only `GetInstance` sets it.
     #[prost(string, tag = "11")]
     pub closing_warning: ::prost::alloc::string::String,
+    /// The starts of the logins that the instance's team may link to its services.
+    #[prost(string, repeated, tag = "12")]
+    pub login_prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The rules of an instance. In a request, unset fields keep their values.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10801,6 +10919,35 @@ pub struct DeletedAnswer {
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
+/// The settings that a new key gets from its key ring, where they fit its kind. In a request, an unset field stays as it is.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyDefaults {
+    /// The algorithm of a generated key whose request names none. Empty for "aes-256-gcm-siv".
+    #[prost(string, optional, tag = "1")]
+    pub algorithm: ::core::option::Option<::prost::alloc::string::String>,
+    /// The rotation period in seconds, from 1 to 2560 days. 0 for that of the instance.
+    #[prost(uint64, optional, tag = "2")]
+    pub rotate_every_s: ::core::option::Option<u64>,
+    /// For how many seconds clients may cache branch keys for local encryption, at most a day. 0 forbids it.
+    #[prost(uint32, optional, tag = "3")]
+    pub max_cache_age_s: ::core::option::Option<u32>,
+    /// The format of local messages, 1 or 2.
+    #[prost(uint32, optional, tag = "4")]
+    pub message_format: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetKeyRingDefaultsRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// ID or name of the key ring.
+    #[prost(string, tag = "2")]
+    pub ring: ::prost::alloc::string::String,
+    /// The defaults to change.
+    #[prost(message, optional, tag = "3")]
+    pub defaults: ::core::option::Option<KeyDefaults>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRing {
     /// ID of the key ring, a UUID.
@@ -10821,6 +10968,9 @@ pub struct KeyRing {
     /// Name of the principal that created the key ring.
     #[prost(string, tag = "6")]
     pub created_by: ::prost::alloc::string::String,
+    /// The settings of the key ring's new keys. Unset if none were ever set.
+    #[prost(message, optional, tag = "7")]
+    pub defaults: ::core::option::Option<KeyDefaults>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRingRequest {
@@ -11253,6 +11403,28 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "CreateKeyRing"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes the settings that new keys get from a key ring. Existing keys keep theirs. Requires feature level 16.
+        pub async fn set_key_ring_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetKeyRingDefaultsRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyRingAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Instances/SetKeyRingDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Instances", "SetKeyRingDefaults"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the key rings of the call's instance that the caller may read.
         pub async fn list_key_rings(
             &mut self,
@@ -11433,6 +11605,11 @@ pub mod instances_server {
         async fn create_key_ring(
             &self,
             request: tonic::Request<super::KeyRingRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyRingAnswer>, tonic::Status>;
+        /// Changes the settings that new keys get from a key ring. Existing keys keep theirs. Requires feature level 16.
+        async fn set_key_ring_defaults(
+            &self,
+            request: tonic::Request<super::SetKeyRingDefaultsRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyRingAnswer>, tonic::Status>;
         /// Lists the key rings of the call's instance that the caller may read.
         async fn list_key_rings(
@@ -12025,6 +12202,52 @@ pub mod instances_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateKeyRingSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Instances/SetKeyRingDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetKeyRingDefaultsSvc<T: Instances>(pub Arc<T>);
+                    impl<
+                        T: Instances,
+                    > tonic::server::UnaryService<super::SetKeyRingDefaultsRequest>
+                    for SetKeyRingDefaultsSvc<T> {
+                        type Response = super::KeyRingAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetKeyRingDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Instances>::set_key_ring_defaults(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetKeyRingDefaultsSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -21644,6 +21867,15 @@ pub struct ApprovalPolicy {
     /// The groups that must each supply one of the approvers.
     #[prost(string, repeated, tag = "11")]
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How many signatures of any messages one approval permits. 0 if it permits one of exactly the requested bytes.
+    #[prost(uint32, tag = "12")]
+    pub grant_uses: u32,
+    /// For how many seconds after the last approval those signatures can be made.
+    #[prost(uint64, tag = "13")]
+    pub grant_for_s: u64,
+    /// Whether the policy of an instance is exclusive.
+    #[prost(bool, tag = "14")]
+    pub exclusive: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApprovalPoliciesRequest {}
@@ -21775,6 +22007,17 @@ pub struct SetApprovalPolicyRequest {
     /// Up to four groups that must each supply a different one of the approvers. Requires feature level 16.
     #[prost(string, repeated, tag = "13")]
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For a key's policy on `Sign`: one approval permits this many signatures of any messages, at most 1000. Once the policy
+    /// covers `Sign`, the number can only fall. Requires feature level 16.
+    #[prost(uint32, tag = "14")]
+    pub grant_uses: u32,
+    /// The seconds after the last approval in which those signatures must be made, at most 3600. Requires feature level 16.
+    #[prost(uint64, tag = "15")]
+    pub grant_for_s: u64,
+    /// For an instance: until the team accepts them, no cluster-wide role votes under this policy, and newer cluster-wide roles
+    /// and credentials from outside use no key. Requires feature level 16.
+    #[prost(bool, optional, tag = "16")]
+    pub exclusive: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveApprovalPolicyRequest {
@@ -23478,6 +23721,21 @@ pub mod approvals_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetInstanceReportRequest {
+    /// Start of the period. Default: the oldest change record.
+    #[prost(message, optional, tag = "1")]
+    pub from: ::core::option::Option<::prost_types::Timestamp>,
+    /// End of the period, exclusive. Default: now.
+    #[prost(message, optional, tag = "2")]
+    pub before: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetInstanceReportAnswer {
+    /// The report, as `conclave audit report -o json` prints it.
+    #[prost(string, tag = "1")]
+    pub json: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListAuditRequest {
     /// Start of the time range. Default: the beginning of the audit log.
@@ -24001,7 +24259,7 @@ pub mod audit_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use
-    /// records cover the data-plane calls on each node.
+    /// records cover the data-plane calls on each node. A caller with `ReadAudit` only on an instance finds only its records.
     #[derive(Debug, Clone)]
     pub struct AuditClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -24158,6 +24416,32 @@ pub mod audit_client {
                 .insert(GrpcMethod::new("conclave.v1.Audit", "ReadReportData"));
             self.inner.unary(req, path, codec).await
         }
+        /// Computes the report of the call's instance on the node, for a caller who has `ReadAudit` only there and so cannot read the
+        /// whole log. The call can take seconds. Requires feature level 16.
+        pub async fn get_instance_report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetInstanceReportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetInstanceReportAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Audit/GetInstanceReport",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Audit", "GetInstanceReport"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -24193,9 +24477,18 @@ pub mod audit_server {
             tonic::Response<super::ReadReportDataAnswer>,
             tonic::Status,
         >;
+        /// Computes the report of the call's instance on the node, for a caller who has `ReadAudit` only there and so cannot read the
+        /// whole log. The call can take seconds. Requires feature level 16.
+        async fn get_instance_report(
+            &self,
+            request: tonic::Request<super::GetInstanceReportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetInstanceReportAnswer>,
+            tonic::Status,
+        >;
     }
     /// Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use
-    /// records cover the data-plane calls on each node.
+    /// records cover the data-plane calls on each node. A caller with `ReadAudit` only on an instance finds only its records.
     #[derive(Debug)]
     pub struct AuditServer<T> {
         inner: Arc<T>,
@@ -24403,6 +24696,51 @@ pub mod audit_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Audit/GetInstanceReport" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetInstanceReportSvc<T: Audit>(pub Arc<T>);
+                    impl<
+                        T: Audit,
+                    > tonic::server::UnaryService<super::GetInstanceReportRequest>
+                    for GetInstanceReportSvc<T> {
+                        type Response = super::GetInstanceReportAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetInstanceReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::get_instance_report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetInstanceReportSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -24455,6 +24793,10 @@ pub struct AddSubscriptionRequest {
     /// The event types to deliver, such as "key.state_changed". Default: all.
     #[prost(string, repeated, tag = "5")]
     pub events: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// ID or name of an instance, to whose team the subscription then belongs. It delivers all events of that instance. The
+    /// caller needs the action `SetInstancePolicy` there. Requires feature level 16.
+    #[prost(string, tag = "6")]
+    pub instance: ::prost::alloc::string::String,
     #[prost(oneof = "add_subscription_request::To", tags = "3, 4")]
     pub to: ::core::option::Option<add_subscription_request::To>,
 }
@@ -24480,6 +24822,10 @@ pub struct Webhook {
     /// Standard Webhooks. Ignored when a retry is compared with the original request.
     #[prost(string, tag = "2")]
     pub secret: ::prost::alloc::string::String,
+    /// Whether the messages have the body that Slack, Mattermost or Teams accepts. The secret is then optional.
+    /// Requires feature level 16.
+    #[prost(bool, tag = "3")]
+    pub chat: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Subscription {
@@ -24514,6 +24860,9 @@ pub struct Subscription {
     /// Why delivery is failing.
     #[prost(string, tag = "10")]
     pub why: ::prost::alloc::string::String,
+    /// Name of the instance to whose team the subscription belongs. Empty if it belongs to `owner`.
+    #[prost(string, tag = "11")]
+    pub instance: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubscriptionAnswer {
@@ -24554,13 +24903,13 @@ pub struct RemoveSubscriptionRequest {
     /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// `NAME`, or `OWNER/NAME` if several principals use that name.
+    /// `NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TestSubscriptionRequest {
-    /// `NAME`, or `OWNER/NAME` if several principals use that name.
+    /// `NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
@@ -24689,7 +25038,7 @@ pub mod events_client {
                 .insert(GrpcMethod::new("conclave.v1.Events", "AddSubscription"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
+        /// Lists the subscriptions of the caller and its teams, or all if the caller may manage principals on the cluster.
         pub async fn list_subscriptions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSubscriptionsRequest>,
@@ -24714,7 +25063,7 @@ pub mod events_client {
                 .insert(GrpcMethod::new("conclave.v1.Events", "ListSubscriptions"));
             self.inner.unary(req, path, codec).await
         }
-        /// Removes one of the caller's subscriptions. A caller with the action `ManagePrincipals` can remove any subscription.
+        /// Removes one of the subscriptions that `ListSubscriptions` shows to the caller.
         pub async fn remove_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveSubscriptionRequest>,
@@ -24788,7 +25137,7 @@ pub mod events_server {
             tonic::Response<super::SubscriptionAnswer>,
             tonic::Status,
         >;
-        /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
+        /// Lists the subscriptions of the caller and its teams, or all if the caller may manage principals on the cluster.
         async fn list_subscriptions(
             &self,
             request: tonic::Request<super::ListSubscriptionsRequest>,
@@ -24796,7 +25145,7 @@ pub mod events_server {
             tonic::Response<super::ListSubscriptionsAnswer>,
             tonic::Status,
         >;
-        /// Removes one of the caller's subscriptions. A caller with the action `ManagePrincipals` can remove any subscription.
+        /// Removes one of the subscriptions that `ListSubscriptions` shows to the caller.
         async fn remove_subscription(
             &self,
             request: tonic::Request<super::RemoveSubscriptionRequest>,

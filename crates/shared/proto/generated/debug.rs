@@ -907,6 +907,7 @@ impl ::core::fmt::Debug for ReadReportDataAnswer {
 impl ::core::fmt::Debug for Webhook {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         f.debug_struct("Webhook")
+            .field("chat", &self.r#chat)
             .finish_non_exhaustive()
     }
 }

@@ -19,6 +19,7 @@ pub mod signing;
 #[cfg(feature = "node")]
 mod spawner;
 pub mod ssh_signer;
+pub mod tenants;
 #[cfg(feature = "node")]
 pub mod trace;
 

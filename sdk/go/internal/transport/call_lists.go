@@ -3,7 +3,7 @@
 package transport
 
 // Another node would start over, so one attempt gets all the time.
-var slowCalls = []string{"Access/SuggestRoles", "Keys/CreateImportParams", "Keys/RotateKey"}
+var slowCalls = []string{"Access/SuggestRoles", "Keys/CreateImportParams", "Keys/RotateKey", "Audit/GetInstanceReport"}
 
 // These are slow calls if the request asks for an RSA key.
 var generatingCalls = []string{"Keys/CreateKey", "Crypto/GenerateDataKeyPair"}

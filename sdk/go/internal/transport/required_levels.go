@@ -37,6 +37,8 @@ var levelsByMethod = map[string]fieldLevels{
 
 	"Access/OnboardPrincipal": {"": 15, "tokenNotAfter": 16},
 
+	"Access/OnboardTeam": {"": 16},
+
 	"Access/RemoveAccessPolicy": {},
 
 	"Access/RemoveFromGroup": {},
@@ -63,19 +65,25 @@ var levelsByMethod = map[string]fieldLevels{
 
 	"Approvals/RejectApproval": {},
 
-	"Approvals/SetApprovalPolicy": {"": 15, "replace": 16, "unsigned": 16, "groups": 16},
+	"Approvals/SetApprovalPolicy": {"": 15, "replace": 16, "unsigned": 16, "groups": 16, "grantUses": 16, "grantForS": 16, "exclusive": 16},
 
 	"Approvals/WithdrawApproval": {},
+
+	"Audit/GetInstanceReport": {"": 16},
 
 	"Audit/ListAudit": {"": 15, "instance": 16, "source": 16},
 
 	"Audit/ReadAudit": {"": 15, "filter.instance": 16, "filter.source": 16, "fromHeads": 16},
+
+	"Events/AddSubscription": {"": 15, "webhook.chat": 16, "instance": 16},
 
 	"Instances/GetInstance": {},
 
 	"Instances/ListInstances": {},
 
 	"Instances/SetInstancePolicy": {"": 15, "replaceAdmission": 16},
+
+	"Instances/SetKeyRingDefaults": {"": 16},
 
 	"Keys/CancelDeletion": {},
 

@@ -26,7 +26,7 @@ pub(super) fn for_grant(
         return Ok(scope);
     }
 
-    if is_cluster_only(role) {
+    if is_operator(role) {
         let problem = format!("the role {role} always applies to the whole cluster");
         if globals.typed_instance().is_some() {
             let next = "omit --instance, or grant the role Manager for one instance";
@@ -77,7 +77,7 @@ pub(super) async fn unbind(
         Err(Reason::NotFound | Reason::PermissionDenied | Reason::ApprovalRequired) => {}
         Err(_) => return Ok(vec![in_cluster?]),
     }
-    if is_cluster_only(role) {
+    if is_operator(role) {
         return Ok(vec![in_cluster?]);
     }
 
@@ -127,6 +127,6 @@ fn with_retry_id(mut error: Error, id: Uuid) -> Error {
     error
 }
 
-fn is_cluster_only(name: &str) -> bool {
-    role_named(name).is_some_and(Role::is_cluster_only)
+fn is_operator(name: &str) -> bool {
+    role_named(name) == Some(Role::Operator)
 }

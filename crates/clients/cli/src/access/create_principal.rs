@@ -16,7 +16,8 @@ use crate::options::contradiction;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("new_token").args(["credentials", "token_out"]))]
 pub struct CreateArgs {
-    /// Name of the principal: 1 to 64 characters from a-z 0-9 . _ @ -
+    /// Name of the principal: 1 to 64 characters from a-z 0-9 . _ @ -. INSTANCE/NAME is a service of that instance, which
+    /// is all that the Administrator of an instance can create
     name: String,
     /// Let client certificates with this subject alternative name (SAN) authenticate as the principal. The URI has
     /// the form `conclave://CLUSTER/principal/NAME`

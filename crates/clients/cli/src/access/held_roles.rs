@@ -9,16 +9,23 @@ use conclave_core::access::roles::Action;
 /// The most remaining bindings that a warning lists.
 const MAX_LISTED: usize = 10;
 
+/// How much of the cluster a list of bindings covers.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Listing {
+    Instances,
+    Cluster,
+}
+
 /// Formats the roles of a new principal, including those of its groups.
 pub(super) async fn text(principal: &v1::Principal, client: &Client) -> String {
-    let Some(mut held) = all_bindings(client).await else { return String::new() };
+    let Some((mut held, _)) = listed_bindings(client).await else { return String::new() };
     held.retain(|binding| is_held_by(binding, principal));
     roles_text(&held)
 }
 
 /// Warns of the bindings through which `name` still has `role`, or a role that includes it.
 pub(super) async fn warn_of_remaining(role: &str, name: &str, subject: &Subject, client: &Client) {
-    let Some(mut held) = all_bindings(client).await else {
+    let Some((mut held, Listing::Cluster)) = listed_bindings(client).await else {
         output::note(&format!(
             "note: {name} may have the role {role} in other scopes or through a group; your roles do not show that"
         ));
@@ -51,21 +58,23 @@ pub(super) async fn warn_of_remaining(role: &str, name: &str, subject: &Subject,
     }
 }
 
-/// Returns the cluster's bindings. The caller's own come first, because a refused listing would be audited.
-async fn all_bindings(client: &Client) -> Option<Vec<v1::Binding>> {
+/// Returns the bindings that the caller may list. The caller's own come first, because a refused listing would be audited.
+async fn listed_bindings(client: &Client) -> Option<(Vec<v1::Binding>, Listing)> {
     let request = v1::ListBindingsRequest { limit: PAGE, cursor: None, own: true };
     let own = client.list_bindings_page(request).await.ok()?;
 
     let permits_listing = |binding: &v1::Binding| {
         let only = binding.restriction.as_ref().map_or(&[][..], |found| found.actions.as_slice());
-        binding.scope == "cluster"
-            && role_named(&binding.role).is_some_and(|role| role.permits(Action::ListAccess))
+        role_named(&binding.role).is_some_and(|role| role.permits(Action::ListAccess))
             && (only.is_empty() || only.contains(&Action::ListAccess.to_string()))
     };
-    if !own.bindings.iter().any(permits_listing) {
-        return None;
-    }
-    client.list_bindings().await.ok()
+    let listing = |binding: v1::Binding| match binding.scope.split(':').next()? {
+        "cluster" => Some(Listing::Cluster),
+        "instance" => Some(Listing::Instances),
+        _ => None,
+    };
+    let listing = own.bindings.into_iter().filter(permits_listing).filter_map(listing).max()?;
+    Some((client.list_bindings().await.ok()?, listing))
 }
 
 fn includes(role: &str, other: &str) -> bool {

@@ -280,6 +280,7 @@ fn principal_json(principal: &v1::Principal) -> Value {
     json!({
         "id": principal.id,
         "name": principal.name,
+        "instance": text_json(&principal.instance),
         "disabled": principal.disabled,
         "suspended": principal.suspended,
         "groups": principal.groups,
@@ -362,6 +363,7 @@ mod tests {
             }],
             email: String::new(),
             home_instance: String::new(),
+            instance: String::new(),
             home_rings: vec![v1::HomeRing {
                 instance: "shop".into(),
                 ring: "till".into(),
@@ -370,7 +372,7 @@ mod tests {
         };
         assert_eq!(
             principal_json(&principal),
-            json!({"id": "7b", "name": "app", "disabled": false, "suspended": false, "groups": ["services"],
+            json!({"id": "7b", "name": "app", "instance": null, "disabled": false, "suspended": false, "groups": ["services"],
             "credentials": [
                 {"kind": "token", "id": "t1", "expires_at": "2026-11-21T10:00:00Z",
                     "last_used_at": "2026-11-21T09:00:00Z"}

@@ -18,6 +18,7 @@ pub enum RoleSubcommand {
     /// Grant a role to a principal or a group, by creating a role binding
     ///
     /// Binding the same role in the same scope again changes the binding, which keeps the limits that you omit.
+    /// To request a role for yourself, give --reason and an --expires of at most a day.
     Bind {
         #[command(flatten)]
         binding: RoleSubjectScopeArgs,

@@ -35,13 +35,12 @@ pub(super) fn statement(approval: &v1::Approval) -> Option<ApprovalStatement> {
 
 /// Returns the SSH fingerprints of the signing keys that the command registers. Uses only the signed bytes.
 pub(super) fn new_signing_keys(statement: &ApprovalStatement) -> Vec<String> {
-    let credentials = match codec::decode(&statement.command) {
-        Ok(Command::AddCredential(command)) => vec![command.credential],
-        Ok(Command::OnboardPrincipal(command)) => command.credentials,
-        _ => Vec::new(),
+    let parts = codec::decode::<Command>(&statement.command).map(|command| command.access_parts());
+    let fingerprint = |part| match part {
+        Command::AddCredential(new) => Some(new.credential.signing_key()?.ssh_fingerprint()),
+        _ => None,
     };
-
-    credentials.iter().filter_map(|new| Some(new.signing_key()?.ssh_fingerprint())).collect()
+    parts.unwrap_or_default().into_iter().filter_map(fingerprint).collect()
 }
 
 /// The error for a response without a usable statement.

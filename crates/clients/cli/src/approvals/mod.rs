@@ -320,6 +320,9 @@ fn text(approval: &v1::Approval) -> String {
     let exactly = statement.filter(|_| approval.signed);
     let granted = (approval.state == "granted").then(|| match approval.bulk {
         Some(_) => advice::next(approval),
+        None if subject::is_for_several_signatures(approval) => {
+            format!("{} can now sign", approval.requested_by)
+        }
         None => format!("{} can now run the same command again, once", approval.requested_by),
     });
     table::fields(&[

@@ -87,11 +87,25 @@ fn purpose(approval: &v1::Approval) -> Result<Option<KeyUsePurpose>, CliError> {
 }
 
 fn key_use(approval: &v1::Approval) -> Result<Option<UseKey>, CliError> {
+    if is_for_several_signatures(approval) {
+        let text = format!("request {} is for signatures of any messages", approval.id);
+        let next = "approve it without a file if you trust the requester with that, or reject it";
+        return Err(Error::new(Reason::ApprovalDenied, text, next).into());
+    }
+
     let statement = bundle::statement(approval).ok_or_else(bundle::missing_statement_error)?;
     Ok(match codec::decode(&statement.command) {
         Ok(Command::UseKey(command)) => Some(command),
         _ => None,
     })
+}
+
+pub(super) fn is_for_several_signatures(approval: &v1::Approval) -> bool {
+    let command = bundle::statement(approval).and_then(|it| codec::decode(&it.command).ok());
+    matches!(
+        command,
+        Some(Command::UseKey(UseKey { purpose: KeyUsePurpose::Signatures { .. }, .. }))
+    )
 }
 
 fn report(is_it: bool, approval: &v1::Approval, action: &str, path: &Path) -> Result<(), CliError> {

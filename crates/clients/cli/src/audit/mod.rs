@@ -46,7 +46,7 @@ pub enum AuditSubcommand {
     /// Write a report for an auditor: exceptions, custodians, policies, approvals, access and the key inventory
     ///
     /// The report is one printable page; -o json prints the same data. It covers the whole cluster, unless --instance or
-    /// CONCLAVE_INSTANCE names an instance. Requires the role Auditor or Administrator on the cluster.
+    /// CONCLAVE_INSTANCE names an instance. Requires the role Auditor or Administrator there.
     Report(report::ReportArgs),
     /// Check an export, a sink's file or a copy of a node's `audit` directory for modified, missing or truncated records
     ///
@@ -122,7 +122,7 @@ impl AuditFilterArgs {
         // With `--key`, the instance only says where to look for the key.
         let instance = match self.key {
             Some(_) => None,
-            None => typed_or_warn(globals, "it covers all instances"),
+            None => typed_or_warn(globals, "it covers all instances that you can see"),
         };
         let text = |given: &Option<String>| given.clone().unwrap_or_default();
         let verdict = match self.outcome {

@@ -9,7 +9,7 @@ use crate::io::value_formats::{counted, parse_time};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_report::collect::{Period, Source, collect};
-use conclave_report::output::{Format, Report, ReportError, Section, Spool};
+use conclave_report::output::{Format, Report, ReportError, Section, Spool, read_piped};
 use indicatif::{ProgressBar, ProgressFinish};
 use parking_lot::Mutex;
 use prost_types::Timestamp;
@@ -47,8 +47,14 @@ pub(super) async fn run(args: ReportArgs, globals: &GlobalArgs) -> CliResult {
 
     let cluster = Cluster { client: globals.client()?, progress: Progress::new() };
     let period = Period { since: args.since.map(SinceArg::time), until: args.until };
-    let report = collect(&cluster, period, Spool::on_disk()).await.map_err(|error| {
-        error.if_denied("ask for the role Auditor on the cluster, which the report of a single instance also requires")
+    let report = match collect(&cluster, period, Spool::on_disk()).await {
+        Err(denied) if denied.error().reason == Reason::PermissionDenied => {
+            cluster.report_of_team(period).await
+        }
+        report => report,
+    };
+    let report = report.map_err(|error| {
+        error.if_denied("ask for the role Auditor on the cluster or on your instance")
     })?;
 
     if let Some((path, file)) = out.as_ref().zip(file) {
@@ -97,7 +103,8 @@ async fn write(
 }
 
 fn summary(report: &Report, path: &Path, globals: &GlobalArgs) -> String {
-    let instance = globals.instance.as_ref().filter(|_| report.header.selection.instance.is_some());
+    let named = |id: uuid::Uuid| globals.instance.clone().unwrap_or_else(|| id.to_string());
+    let instance = report.header.selection.instance.map(named);
     let subject =
         instance.map_or("the whole cluster".to_owned(), |name| format!("instance {name}"));
 
@@ -112,6 +119,14 @@ fn summary(report: &Report, path: &Path, globals: &GlobalArgs) -> String {
 struct Cluster {
     client: Client,
     progress: Progress,
+}
+
+impl Cluster {
+    /// The Auditor of an instance cannot read the whole log, so the node computes the report.
+    async fn report_of_team(&self, period: Period) -> Result<Report, CliError> {
+        let request = v1::GetInstanceReportRequest { from: period.since, before: period.until };
+        Ok(read_piped(self.client.get_instance_report(request).await?.json.as_bytes())?)
+    }
 }
 
 impl Source for Cluster {

@@ -4,7 +4,7 @@ use super::deleted_answer;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::table;
-use crate::io::value_formats::{text_json, time_json, time_or_empty};
+use crate::io::value_formats::{seconds_text, text_json, time_json, time_or_empty};
 use clap::Subcommand;
 use conclave_client::v1;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ pub enum KeyRingSubcommand {
         /// NAME or INSTANCE/NAME. A name has 2 to 100 characters from A-Z a-z 0-9 _ -, and must not be a UUID
         name: String,
     },
-    /// List the key rings
+    /// List the key rings with their defaults, which `conclave instance update --ring` sets
     List,
     /// Delete an empty key ring
     Delete {
@@ -50,7 +50,7 @@ pub(crate) async fn run(verb: KeyRingSubcommand, globals: &GlobalArgs) -> CliRes
     }
 }
 
-fn ring_answer(answer: &v1::KeyRingAnswer) -> CommandOutput {
+pub(super) fn ring_answer(answer: &v1::KeyRingAnswer) -> CommandOutput {
     let ring = answer.ring.clone().unwrap_or_default();
     let json = change_json!(answer, "ring": ring_json(&ring));
     CommandOutput::new(json, ring_text(&ring))
@@ -62,6 +62,12 @@ fn ring_json(ring: &v1::KeyRing) -> Value {
         "name": ring.name,
         "instance": text_json(&ring.instance),
         "keys": ring.keys,
+        "defaults": ring.defaults.as_ref().map(|defaults| json!({
+            "algorithm": defaults.algorithm,
+            "rotate_every_s": defaults.rotate_every_s,
+            "max_cache_age_s": defaults.max_cache_age_s,
+            "message_format": defaults.message_format,
+        })),
         "created_at": time_json(ring.created_at),
         "created_by": text_json(&ring.created_by),
     })
@@ -73,17 +79,35 @@ fn ring_text(ring: &v1::KeyRing) -> String {
         ("id", ring.id.clone()),
         ("instance", ring.instance.clone()),
         ("keys", ring.keys.to_string()),
+        ("defaults", defaults_text(ring)),
         ("created", time_or_empty(ring.created_at)),
         ("created by", ring.created_by.clone()),
     ])
 }
 
+fn defaults_text(ring: &v1::KeyRing) -> String {
+    let defaults = ring.defaults.clone().unwrap_or_default();
+    let parts = [
+        defaults.algorithm,
+        defaults.rotate_every_s.map(|s| format!("rotates every {}", seconds_text(s))),
+        defaults.max_cache_age_s.map(|s| format!("cached for {}", seconds_text(s.into()))),
+        defaults.message_format.map(|number| format!("message format {number}")),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
 fn list_text(rings: &[v1::KeyRing]) -> String {
     let rows = rings.iter().map(|ring| {
         let created = time_or_empty(ring.created_at);
-        [ring.name.clone(), ring.id.clone(), ring.keys.to_string(), created]
+        vec![
+            ring.name.clone(),
+            ring.id.clone(),
+            ring.keys.to_string(),
+            created,
+            defaults_text(ring),
+        ]
     });
-    table::table(["NAME", "ID", "KEYS", "CREATED"], rows)
+    table::with_details(&["NAME", "ID", "KEYS", "CREATED"], &["DEFAULTS"], rows.collect())
 }
 
 #[cfg(test)]
@@ -96,6 +120,7 @@ mod tests {
             name: "billing".to_owned(),
             instance: "prod".to_owned(),
             keys: 3,
+            defaults: None,
             created_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
             created_by: "admin".to_owned(),
         }
@@ -105,7 +130,7 @@ mod tests {
     fn a_ring_has_its_stable_json_fields() {
         assert_eq!(
             ring_json(&example()),
-            json!({"id": "7c", "name": "billing", "instance": "prod", "keys": 3,
+            json!({"id": "7c", "name": "billing", "instance": "prod", "keys": 3, "defaults": null,
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin"})
         );
     }

@@ -2,6 +2,8 @@
 
 pub(crate) mod key_ring;
 mod render;
+mod ring_defaults;
+mod team;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -12,6 +14,7 @@ use crate::keys::deletion_policy::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAG
 use clap::{Args, Subcommand};
 use conclave_client::Consequence;
 use conclave_client::{Client, v1};
+use conclave_formats::names::qualified;
 use serde_json::{Value, json};
 
 const QUOTA_FLAGS: [&str; 2] = ["keys", "calls_per_second"];
@@ -33,12 +36,12 @@ pub enum InstanceSubcommand {
     List,
     /// Show an instance: its deletion policy and how many keys are in each state
     Show(NameArg),
-    /// Change an instance's quota, or the deletion policy that its new keys get
+    /// Change an instance's team, its quota, or the deletion policy and other settings that its new keys get
     ///
-    /// Give at least one option. An Administrator sets the quota and a Manager the deletion policy, so one command changes
-    /// only one of the two. Existing keys keep their policy; use `conclave key update` to change one of them.
+    /// One command changes one of these. A central Administrator sets the team and the quota, and a Manager the deletion policy
+    /// and the defaults of a key ring. Existing keys keep their settings; use `conclave key update` to change one of them.
     #[command(override_usage = "conclave instance update [OPTIONS] <NAME>")]
-    Update(UpdateArgs),
+    Update(Box<UpdateArgs>),
     /// Close an instance, in order to delete it with all its keys
     ///
     /// An Administrator runs this command, and a Manager approves it. The keys then stop working. You can reopen the
@@ -79,7 +82,7 @@ pub struct NameArg {
 
 /// Arguments of `instance update`.
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(QUOTA_FLAGS).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(QUOTA_FLAGS).args(POLICY_FLAGS).args(WINDOW_FLAGS).args(team::FLAGS).arg("ring"))]
 pub struct UpdateArgs {
     /// Name or ID
     name: String,
@@ -89,6 +92,10 @@ pub struct UpdateArgs {
     /// Maximum requests per second on each node; 0 for no limit
     #[arg(long, value_name = "N")]
     calls_per_second: Option<u32>,
+    #[command(flatten)]
+    team: team::TeamArgs,
+    #[command(flatten)]
+    defaults: ring_defaults::RingDefaultsArgs,
     #[command(flatten)]
     policy: DeletionPolicyArgs,
 }
@@ -132,34 +139,53 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
             client.reopen_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
         }
         InstanceSubcommand::Show(args) => client.get_instance(&args.name).await?,
-        InstanceSubcommand::Update(args) => update(args, request_id, &client).await?,
+        InstanceSubcommand::Update(args) => return update(*args, request_id, &client).await,
     };
-    let json = answer_json(&answer);
-    Ok(CommandOutput::new(json, render::text(&answer.instance.unwrap_or_default())))
+    Ok(output(answer))
 }
 
-async fn update(
-    args: UpdateArgs,
-    request_id: String,
-    client: &Client,
-) -> Result<v1::InstanceAnswer, CliError> {
-    let UpdateArgs { name: instance, keys, calls_per_second, policy } = args;
-    let policy = policy.change();
+fn output(answer: v1::InstanceAnswer) -> CommandOutput {
+    CommandOutput::new(answer_json(&answer), render::text(&answer.instance.unwrap_or_default()))
+}
 
-    if keys.is_none() && calls_per_second.is_none() {
-        let request =
-            v1::SetInstancePolicyRequest { request_id, instance, policy, ..Default::default() };
-        return Ok(client.set_instance_policy(request).await?);
-    }
-    if policy.is_some() {
+async fn update(args: UpdateArgs, request_id: String, client: &Client) -> CliResult {
+    let UpdateArgs { name: instance, keys, calls_per_second, team, defaults, policy } = args;
+    let (policy, has_quota) = (policy.change(), keys.is_some() || calls_per_second.is_some());
+
+    let parts = [team.is_given(), has_quota, defaults.ring.is_some(), policy.is_some()];
+    if parts.into_iter().filter(|is_given| *is_given).count() > 1 {
         return Err(CliError::usage(
-            "the quota and the deletion policy belong to different roles, and cannot change in one step",
-            "run the command once with --keys or --calls-per-second, and once with the other options",
+            "the team, the quota, a ring's defaults and the deletion policy need different roles or approvals",
+            "run the command once for each of them",
         ));
     }
-    Ok(client
-        .set_quota(v1::SetQuotaRequest { request_id, instance, keys, calls_per_second })
-        .await?)
+
+    if let Some(ring) = &defaults.ring {
+        let name = client.get_instance(&instance).await?.instance.unwrap_or_default().name;
+        let (named, ring) = qualified::split_ring(ring);
+        if let Some(other) = named.filter(|named| *named != name) {
+            let problem =
+                format!("--ring names the instance {other}, but the command is for {name}");
+            return Err(CliError::usage(problem, "name the key ring without its instance"));
+        }
+        let (ring, defaults) = (format!("{name}/{ring}"), Some(defaults.settings()));
+        let request = v1::SetKeyRingDefaultsRequest { request_id, ring, defaults };
+        return Ok(key_ring::ring_answer(&client.set_key_ring_defaults(request).await?));
+    }
+
+    let answer = if team.is_given() {
+        client.onboard_team(team.request(request_id, &instance)?).await?;
+        client.get_instance(&instance).await?
+    } else if has_quota {
+        client
+            .set_quota(v1::SetQuotaRequest { request_id, instance, keys, calls_per_second })
+            .await?
+    } else {
+        let request =
+            v1::SetInstancePolicyRequest { request_id, instance, policy, ..Default::default() };
+        client.set_instance_policy(request).await?
+    };
+    Ok(output(answer))
 }
 
 pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {

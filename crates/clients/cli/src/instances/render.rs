@@ -24,6 +24,7 @@ pub(super) fn json(instance: &v1::Instance) -> Value {
             "ends_at": time_json(closing.ends_at),
             "held": closing.held,
         })),
+        "login_prefixes": instance.login_prefixes,
         "rules": instance.rules.as_ref().map(|rules| Map::from_iter(rule_values(rules).map(|(name, value)| (name.to_owned(), value)))),
         "quota": instance.quota.map(|quota| json!({
             "keys": limit_json(quota.keys),
@@ -73,6 +74,7 @@ pub(super) fn text(instance: &v1::Instance) -> String {
     }
     let rules = instance.rules.iter().flat_map(rule_values).filter(|(_, value)| !value.is_null());
     fields.extend(rules.map(|(name, value)| ("rule", format!("{name} = {value}"))));
+    fields.extend(instance.login_prefixes.iter().map(|prefix| ("login prefix", prefix.clone())));
     if let Some(closing) = &instance.closing {
         let ends = match closing.held {
             true => "a full window after the restore from backup is confirmed".to_owned(),
@@ -194,7 +196,7 @@ mod tests {
         assert_eq!(
             json(&example()),
             json!({
-                "id": "5d", "name": "prod", "preset": "layered",
+                "id": "5d", "name": "prod", "preset": "layered", "login_prefixes": [],
                 "deletion_policy": layered_json(),
                 "keys": {"Enabled": 3, "Disabled": 0, "Deactivated": 0, "PendingDeletion": 0,
                     "Destroyed": 1},
@@ -230,7 +232,7 @@ mod tests {
             json(&part),
             json!({"id": "5d", "name": "prod", "preset": null, "deletion_policy": null,
                 "keys": null, "versions": null, "created_at": null, "created_by": null,
-                "closing": null, "quota": null, "rules": null})
+                "closing": null, "quota": null, "rules": null, "login_prefixes": []})
         );
         assert_eq!(list(&[part]), "NAME  ID  PRESET  KEYS  CREATED  CLOSED\nprod  5d\n");
     }

@@ -8,20 +8,19 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use clap::ArgMatches;
 
-/// Checks the scope, key, instance or approval request that the command line names.
+/// Checks the scope, key, instance, principal or approval request that the command line names.
 pub(crate) async fn check_arguments(
     globals: &GlobalArgs,
     arguments: &ArgMatches,
 ) -> Result<(), CliError> {
     let command = TypedCommand::of(arguments);
     let effect = table::effect(&command.name, "instance");
-    if globals.typed_instance().is_none()
-        || !matches!(effect, Some(OptionEffect::Compare | OptionEffect::Narrow))
-    {
+    let compares = effect == Some(OptionEffect::Compare);
+    if globals.typed_instance().is_none() || !(compares || effect == Some(OptionEffect::Narrow)) {
         return Ok(());
     }
 
-    let Some(scope) = target(&command, globals).await else { return Ok(()) };
+    let Some(scope) = target(&command, compares, globals).await else { return Ok(()) };
     check_scope(&scope, globals).await
 }
 
@@ -46,7 +45,11 @@ pub(crate) async fn check_scope(scope: &str, globals: &GlobalArgs) -> Result<(),
     Err(CliError::usage(problem, "omit --instance, or correct the arguments"))
 }
 
-async fn target(command: &TypedCommand<'_>, globals: &GlobalArgs) -> Option<String> {
+async fn target(
+    command: &TypedCommand<'_>,
+    compares: bool,
+    globals: &GlobalArgs,
+) -> Option<String> {
     match command.name.split(' ').next()? {
         "instance" => {
             Some(format!("instance:{}", command.text("name")?.trim_start_matches("instance:")))
@@ -54,16 +57,22 @@ async fn target(command: &TypedCommand<'_>, globals: &GlobalArgs) -> Option<Stri
         "approval" => {
             let id = command.text("id")?;
             let request = globals.client().ok()?.get_approval(id).await.ok()?.approval?;
-            Some(match request.instance.as_str() {
-                "" => "cluster".to_owned(),
-                instance => format!("instance:{instance}"),
-            })
+            Some(scope_of(&request.instance))
+        }
+        "principal" | "token" if compares => {
+            let name = command.text("name").or_else(|| command.text("principal"))?;
+            let found = globals.client().ok()?.get_principal(name).await.ok()?.principal?;
+            Some(scope_of(&found.instance))
         }
         _ => match command.text("key") {
             Some(key) => Some(format!("key:{}", key.trim_start_matches("key:"))),
             None => command.text("scope").map(str::to_owned),
         },
     }
+}
+
+fn scope_of(instance: &str) -> String {
+    if instance.is_empty() { "cluster".to_owned() } else { format!("instance:{instance}") }
 }
 
 /// Whether the text alone shows that `scope` is within `instance`, which saves a call.

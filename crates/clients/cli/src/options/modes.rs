@@ -63,19 +63,19 @@ pub const MODES: &[Mode] = &[
         commands: &["principal create"],
         condition: Without(&["roles", "home_ring"]),
         ignored: &["instance"],
-        explanation: "without --role or --home-ring: a principal belongs to the whole cluster",
+        explanation: "without --role or --home-ring; to create a service of the instance, name it INSTANCE/NAME",
     },
     Mode {
         commands: &["principal update"],
         condition: Without(&["home_ring", "no_home_ring"]),
         ignored: &["instance"],
-        explanation: "unless the home ring changes: a principal belongs to the whole cluster",
+        explanation: "unless the home ring changes; name a service INSTANCE/NAME",
     },
     Mode {
         commands: &["token list"],
-        condition: Without(&["access_keys"]),
+        condition: Without(&["access_keys", "principal"]),
         ignored: &["instance"],
-        explanation: "without --access-keys: a token belongs to the whole cluster",
+        explanation: "without a principal or --access-keys",
     },
     Mode {
         commands: &["erasure list"],

@@ -52,7 +52,7 @@ pub(crate) struct InstanceFilter {
 impl InstanceFilter {
     /// Returns the filter for a list, or `None` if the list covers the cluster.
     pub(crate) async fn for_list(globals: &GlobalArgs) -> Result<Option<Self>, Error> {
-        match typed_or_warn(globals, "it covers all instances") {
+        match typed_or_warn(globals, "it covers all instances that you can see") {
             Some(instance) => Self::find(instance, globals).await.map(Some),
             None => Ok(None),
         }

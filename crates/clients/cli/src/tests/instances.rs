@@ -25,7 +25,7 @@ async fn instance_commands_cover_the_lifecycle() {
                 "history": "keep", "lock_grants": false},
             "keys": none, "versions": none, "created_at": null, "created_by": null, "closing": null,
             "quota": null,
-            "rules": null,
+            "rules": null, "login_prefixes": [],
         }, "log_index": 20, "replayed": false})
     );
     assert_eq!(world.run("instance show prod -o json").await.json(), created);
@@ -63,7 +63,7 @@ async fn the_floor_is_shown_and_set() {
 #[tokio::test]
 async fn key_ring_commands_cover_the_lifecycle() {
     let world = CliTestEnv::new().await;
-    let ring = json!({"id": "id-of-billing", "name": "billing", "instance": null, "keys": 0,
+    let ring = json!({"id": "id-of-billing", "name": "billing", "instance": null, "keys": 0, "defaults": null,
         "created_at": null, "created_by": null});
     assert_eq!(
         world.run("key-ring create billing -o json").await.json(),

@@ -3,15 +3,21 @@
 use super::AddCredential;
 use crate::access::credentials::{Credential, CredentialRecord};
 use crate::access::grant::Subject;
+use crate::access::services;
 use crate::access::{principal_helpers, shared_logins, subject_patterns};
 use crate::approvals::description::format_values::quoted;
 use crate::approvals::{PrivilegeImpact, accepted_approvers, needs_acceptance};
 use crate::machine::prelude::*;
+use crate::state::State;
 use crate::{feature_levels, limits};
 
 impl CommandRules for AddCredential {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(CommandName::AddCredential, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, Some(self.principal))
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -38,6 +44,7 @@ impl CommandRules for AddCredential {
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         shared_logins::check_new_credential(&step.read(), who, self.principal)?;
         let mut owner = principal_helpers::find(step.state, self.principal)?;
+        services::check_credential(&step.read(), &owner, &self.credential)?;
         let id = self.credential.id();
         if let Some(issuer) = self.credential.issuer()
             && step.read().issuer(issuer).is_none()

@@ -5,7 +5,7 @@ use crate::access::caller::Caller;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::restriction::Rights;
-use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
+use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers, services};
 use crate::approvals::description::format_values::list;
 use crate::approvals::{PrivilegeImpact, needs_acceptance};
 use crate::ids::PrincipalId;
@@ -26,7 +26,7 @@ impl CommandRules for BindRole {
     }
 
     fn since(&self) -> u32 {
-        self.grant.role.since()
+        self.grant.since()
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -38,9 +38,17 @@ impl CommandRules for BindRole {
         check_grant(step, who, &self.grant, [&binding].into_iter().chain(&former))?;
         self.restriction.as_ref().map_or(Ok(()), |it| it.check(self.grant.role))?;
         scope_exists(&step.read(), self.grant.scope)?;
+        if let Subject::Principal(subject) = self.grant.subject {
+            services::find_for(step, subject, Resource::of_scope(&step.read(), self.grant.scope))?;
+        }
         let now_ms = step.time.rights_ms();
         if step.has_safe_defaults() && until_ms.is_some_and(|end_ms| end_ms <= now_ms) {
             return Err(Refusal::ExpiryInThePast);
+        }
+        // The binding that the person has would end with the requested one.
+        let outlasts = |former: &BindingRecord| end_ms(former.until_ms) > end_ms(until_ms);
+        if who.is_asking_for_role() && former.as_ref().is_some_and(outlasts) {
+            return Err(Refusal::AlreadyExists { what: ObjectKind::Binding });
         }
         let lifts_limit = former.as_ref().is_some_and(|former| {
             // A later end date is what a caller who gives one asks for.
@@ -138,7 +146,7 @@ pub(crate) fn check_grant<'a>(
         Subject::Principal(subject) => subject == principal,
         Subject::Group(group) => own.contains(group) || could_assert(&read, *principal, group),
     };
-    if oneself && !Mutant::SelfGrant.active() {
+    if oneself && !who.is_asking_for_role() && !Mutant::SelfGrant.active() {
         return Err(Refusal::SelfGrant);
     }
     let held = HeldRoles::of(&read, who, step.time.rights_ms());
@@ -147,7 +155,7 @@ pub(crate) fn check_grant<'a>(
         return Err(Refusal::GrantNotHeld { role: grant.role });
     }
     affected.into_iter().try_for_each(|binding| held.permit_grant(binding.rights(), on))?;
-    if grant.role.is_cluster_only() && grant.scope != Scope::Cluster {
+    if !grant.role.fits(grant.scope) || step.machine.feature_level() < grant.scope_since() {
         return Err(Refusal::RoleScope { role: grant.role });
     }
     seal::confirmed(step.state)?;

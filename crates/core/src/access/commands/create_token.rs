@@ -1,9 +1,11 @@
 //! Creating a token or an access key.
 
 use super::CreateToken;
+use crate::access::Resource;
 use crate::access::grant::Subject;
 use crate::access::model::{SessionConstraints, TokenRecord};
 use crate::access::principal_helpers;
+use crate::access::services;
 use crate::access::shared_logins;
 use crate::approvals::description::format_values::duration;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
@@ -11,6 +13,7 @@ use crate::codec::hex;
 use crate::feature_levels::COMPLETE_RECORDS;
 use crate::keys::rotation;
 use crate::machine::prelude::*;
+use crate::state::State;
 use crate::{feature_levels, limits, seal};
 
 impl CommandRules for CreateToken {
@@ -21,6 +24,10 @@ impl CommandRules for CreateToken {
             CommandName::CreateToken
         };
         CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, Some(self.principal))
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -106,6 +113,7 @@ impl CreateToken {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Token });
         }
         if let Some(access_key) = &self.access_key {
+            services::find_for(step, owner.id, Resource::Instance(access_key.instance))?;
             if step.read().instance(access_key.instance).is_none() {
                 return Err(Refusal::NotFound { what: ObjectKind::Instance });
             }
@@ -117,15 +125,15 @@ impl CreateToken {
         }
         let expires_at_ms = Some(step.access_expiry_ms(self.ttl_ms)?.min(until_ms));
         let max_expires_at_ms = self.max_ttl_ms.map(|it| step.access_expiry_ms(it)).transpose()?;
+        let most =
+            owner.instance.map_or(limits::TOKENS_PER_PRINCIPAL, |_| limits::TOKENS_PER_SERVICE);
         // This changes nothing unless it makes room for the token.
-        if owner.tokens as usize >= limits::TOKENS_PER_PRINCIPAL
-            && step.machine.feature_level() >= feature_levels::LOGINS
-        {
+        if owner.tokens as usize >= most && step.machine.feature_level() >= feature_levels::LOGINS {
             principal_helpers::delete_ended_sessions(step, self.principal);
             owner = principal_helpers::find(step.state, self.principal)?;
         }
         owner.tokens += 1;
-        LimitKind::Tokens.check(owner.tokens as usize, limits::TOKENS_PER_PRINCIPAL)?;
+        LimitKind::Tokens.check(owner.tokens as usize, most)?;
         step.state.put_principal(&owner);
         let token = TokenRecord {
             id: self.token,

@@ -2,9 +2,11 @@
 
 use super::DisablePrincipal;
 use crate::access::principal_helpers;
+use crate::access::services;
 use crate::approvals::removal;
 use crate::ids::PrincipalId;
 use crate::machine::prelude::*;
+use crate::state::State;
 use crate::{feature_levels, seal};
 
 impl CommandRules for DisablePrincipal {
@@ -14,6 +16,10 @@ impl CommandRules for DisablePrincipal {
             Action::ManagePrincipals,
             Scope::Cluster,
         )
+    }
+
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, Some(self.principal))
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

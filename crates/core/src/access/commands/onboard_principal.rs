@@ -3,6 +3,7 @@
 use super::OnboardPrincipal;
 use crate::access::credentials::Credential;
 use crate::access::onboarding::{NewHome, NewRole, Newcomer};
+use crate::access::services;
 use crate::approvals::description::{self, NameResolver};
 use crate::approvals::privilege_impact::PartImpact;
 use crate::approvals::{self, PrivilegeImpact};
@@ -10,6 +11,7 @@ use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::machine::command::Command;
 use crate::machine::prelude::*;
 use crate::machine::{parts, permission};
+use crate::state::State;
 use crate::{access, limits};
 
 impl CommandRules for OnboardPrincipal {
@@ -18,13 +20,23 @@ impl CommandRules for OnboardPrincipal {
         CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
     }
 
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        match &self.principal {
+            Newcomer::New { name, .. } => services::target_of_name(state, name),
+            Newcomer::Existing(id) => services::target(state, Some(*id)),
+        }
+    }
+
     fn since(&self) -> u32 {
         self.parts().iter().map(|part| part.rules().since()).max().unwrap_or(1)
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
+        // A new service is not in the state yet, so the parts that manage it cannot find its instance.
+        let own = self.target(&step.read()).scope();
         let impact = |part: &Command| {
-            let scope = part.rules().about().acts_on.scope();
+            let scope = Some(part.scope(&step.read())).filter(|it| *it != Scope::Cluster);
+            let scope = scope.unwrap_or(own);
             Some(PartImpact { action: part.action()?, scope, stake: part.rules().stake(step) })
         };
         PrivilegeImpact::Parts(self.parts().iter().filter_map(impact).collect())
@@ -35,17 +47,10 @@ impl CommandRules for OnboardPrincipal {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        if let Newcomer::Existing(id) = self.principal {
-            access::principal_helpers::find(step.state, id)?;
-        }
-        if self.home.is_none() && self.roles.iter().any(|role| role.scope.is_none()) {
-            return Err(Refusal::NotFound { what: ObjectKind::Ring });
-        }
-        LimitKind::Bindings.check(self.roles.len(), limits::ROLES_PER_ONBOARDING)?;
-
         // A part depends on those before it, so only a dry run shows whether all of them succeed.
-        approvals::rehearse(step, |step| self.run_parts(step, who))?;
-        self.run_parts(step, who)?;
+        let whole = CommandName::OnboardPrincipal;
+        approvals::rehearse(step, |step| self.run_parts(step, who, whole))?;
+        self.run_parts(step, who, whole)?;
         Ok(Effect::Principal(self.principal_id()))
     }
 
@@ -106,7 +111,21 @@ impl CommandRules for OnboardPrincipal {
 }
 
 impl OnboardPrincipal {
-    fn run_parts(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<(), Refusal> {
+    /// Runs the parts, and audits them as those of the command `whole`.
+    pub(crate) fn run_parts(
+        &self,
+        step: &mut ApplyContext,
+        who: &Authenticated,
+        whole: CommandName,
+    ) -> Result<(), Refusal> {
+        if let Newcomer::Existing(id) = self.principal {
+            access::principal_helpers::find(step.state, id)?;
+        }
+        if self.home.is_none() && self.roles.iter().any(|role| role.scope.is_none()) {
+            return Err(Refusal::NotFound { what: ObjectKind::Ring });
+        }
+        LimitKind::Bindings.check(self.roles.len(), limits::ROLES_PER_ONBOARDING)?;
+
         for part in self.parts() {
             let rules = part.rules();
             step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
@@ -122,7 +141,7 @@ impl OnboardPrincipal {
             }
 
             rules.apply(step, who)?;
-            parts::audit(step, CommandName::OnboardPrincipal, &part, None);
+            parts::audit(step, whole, &part, None);
         }
 
         if let Some(pin) = &self.pin {

@@ -2,8 +2,10 @@
 
 use super::RevokeCredential;
 use crate::access::principal_helpers;
+use crate::access::services;
 use crate::approvals::description::format_values::quoted;
 use crate::machine::prelude::*;
+use crate::state::State;
 
 impl CommandRules for RevokeCredential {
     fn about(&self) -> CommandSpec {
@@ -14,6 +16,10 @@ impl CommandRules for RevokeCredential {
         )
     }
 
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, state.owner_of(&self.credential))
+    }
+
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let owner = step.read().owner_of(&self.credential);
         let owner = owner.ok_or(Refusal::NotFound { what: ObjectKind::Credential })?;
@@ -22,6 +28,8 @@ impl CommandRules for RevokeCredential {
         step.state.put_principal(&owner);
 
         step.record_result("principal", &owner.id);
+        // The credential no longer leads to the instance of a service.
+        step.record_result(AuditFacts::INSTANCE, &owner.instance);
         Ok(Effect::Principal(owner.id))
     }
 

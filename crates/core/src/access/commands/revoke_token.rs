@@ -2,13 +2,19 @@
 
 use super::RevokeToken;
 use crate::access::login::Login;
+use crate::access::services;
 use crate::access::{login_rules, principal_helpers};
 use crate::machine::prelude::*;
+use crate::state::State;
 use crate::{feature_levels, seal};
 
 impl CommandRules for RevokeToken {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(CommandName::RevokeToken, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, state.token(self.token).map(|token| token.principal))
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

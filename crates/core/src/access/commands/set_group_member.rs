@@ -2,7 +2,7 @@
 
 use super::SetGroupMember;
 use crate::access::grant::Subject;
-use crate::access::principal_helpers;
+use crate::access::{Resource, principal_helpers, services};
 use crate::approvals::{PrivilegeImpact, needs_acceptance};
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
@@ -32,6 +32,7 @@ impl CommandRules for SetGroupMember {
         seal::confirmed(step.state)?;
         let mut record = principal_helpers::find(step.state, self.principal)?;
         if self.member {
+            services::find_for(step, self.principal, Resource::Cluster)?;
             LimitKind::NameBytes.check(self.group.len(), limits::NAME_BYTES)?;
             let has_roles =
                 !step.read().bindings_of(&Subject::Group(self.group.clone())).is_empty();

@@ -2,7 +2,8 @@
 
 use super::SetHomeRing;
 use crate::access::model::PrincipalRecord;
-use crate::access::{HeldRoles, Resource, principal_helpers};
+use crate::access::services;
+use crate::access::{HeldRoles, Resource};
 use crate::machine::prelude::*;
 use crate::{instances, seal};
 
@@ -20,7 +21,8 @@ impl CommandRules for SetHomeRing {
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         instances::find_open(step, self.instance)?;
-        let mut principal = principal_helpers::find(step.state, self.principal)?;
+        let mut principal =
+            services::find_for(step, self.principal, Resource::Instance(self.instance))?;
         let objects_before = principal.object_ring();
         let mut homes = principal.home_rings.clone().unwrap_or_default();
         if self.is_home {

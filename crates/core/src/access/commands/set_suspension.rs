@@ -3,10 +3,12 @@
 use super::SetSuspension;
 use crate::access::grant::Subject;
 use crate::access::principal_helpers;
+use crate::access::services;
 use crate::approvals::PrivilegeImpact;
 use crate::machine::outcome::PreconditionProblem;
 use crate::machine::prelude::*;
 use crate::seal;
+use crate::state::State;
 
 impl CommandRules for SetSuspension {
     fn about(&self) -> CommandSpec {
@@ -15,6 +17,10 @@ impl CommandRules for SetSuspension {
             false => CommandName::ResumePrincipal,
         };
         CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, Some(self.principal))
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {

@@ -11,7 +11,7 @@ impl CommandRules for UnbindRole {
     }
 
     fn since(&self) -> u32 {
-        self.grant.role.since()
+        self.grant.since()
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {

@@ -60,7 +60,7 @@ impl CommandRules for AcceptApprovers {
                 format!("{kind} of {} (log index {index})", words.principal(principal))
             });
             format!(
-                "let the following count for approvals in {}: {}",
+                "let the following count for approvals, and for key use under an exclusive policy, in {}: {}",
                 words.scope(scope),
                 list(each, "nothing")
             )

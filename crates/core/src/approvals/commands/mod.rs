@@ -31,6 +31,9 @@ pub struct SetApprovalPolicy {
     /// Whether the policy of an instance also covers its existing keys.
     #[n(2)]
     pub existing_keys: Option<bool>,
+    /// Whether the policy of an instance is [exclusive](crate::access::exclusive); `None` keeps that as it is.
+    #[n(3)]
+    pub exclusive: Option<bool>,
 }
 
 /// Approves a request. If this completes the quorum, the requested command executes in the same log entry.

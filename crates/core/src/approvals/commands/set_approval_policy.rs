@@ -12,7 +12,7 @@ use crate::instances::model::InstanceRecord;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
-use crate::{instances, limits, seal};
+use crate::{feature_levels, instances, limits, seal};
 
 impl CommandRules for SetApprovalPolicy {
     fn about(&self) -> CommandSpec {
@@ -33,7 +33,8 @@ impl CommandRules for SetApprovalPolicy {
     }
 
     fn since(&self) -> u32 {
-        self.policy.as_ref().map_or(1, ApprovalPolicy::since)
+        let of_exclusive = self.exclusive.map_or(1, |_| feature_levels::SAFE_DEFAULTS);
+        self.policy.as_ref().map_or(1, ApprovalPolicy::since).max(of_exclusive)
     }
 
     fn widens_rights(&self, _: &ApplyContext) -> bool {
@@ -46,7 +47,8 @@ impl CommandRules for SetApprovalPolicy {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
-        if self.policy.as_ref().is_some_and(|policy| !policy.fits(self.scope)) {
+        let is_misplaced = self.exclusive.is_some() && !matches!(self.scope, Scope::Instance(_));
+        if is_misplaced || self.policy.as_ref().is_some_and(|policy| !policy.fits(self.scope)) {
             return Err(Refusal::NoPolicyHere);
         }
 
@@ -61,13 +63,21 @@ impl CommandRules for SetApprovalPolicy {
             Scope::Instance(id) => {
                 let mut instance = instances::find_open(step, id)?;
                 let policy = self.replacing(step, instance.approvals.as_ref())?;
+                let was_exclusive = instance.exclusive_since.is_some();
+                let is_exclusive = policy.is_some() && self.exclusive.unwrap_or(was_exclusive);
+                let opens = policy.is_some() && was_exclusive && !is_exclusive;
                 let consequences = [
-                    self.weakens(step, instance.approvals.as_ref())
+                    (opens || self.weakens(step, instance.approvals.as_ref()))
                         .then_some(Consequence::WeakerProtection),
                     self.omits_keys(step, &instance).then_some(Consequence::UncoveredKeys),
                 ];
                 step.accept_all(consequences.into_iter().flatten())?;
                 instance.approvals = policy;
+                instance.exclusive_since =
+                    is_exclusive.then(|| instance.exclusive_since.unwrap_or(step.index));
+                if is_exclusive && !was_exclusive {
+                    check_own_approvers(step, &instance)?;
+                }
                 step.state.put_instance(&instance);
                 if self.existing_keys == Some(true) {
                     key_policy_sweep::cover_existing(step, instance);
@@ -100,21 +110,27 @@ impl CommandRules for SetApprovalPolicy {
                     }
                 },
                 existing_keys: record.since(1, "existing_keys", existing_keys),
+                exclusive: record.fact("exclusive", exclusive),
             } = self
         );
 
         record.text(&|words| {
             let existing = if *existing_keys == Some(true) { " and its existing keys" } else { "" };
             let scope = format!("{}{existing}", words.scope(scope));
+            let exclusive = match exclusive {
+                Some(true) => "; it is exclusive: cluster-wide roles do not vote under it, and newer ones and outside credentials use no key, until it accepts them",
+                Some(false) => "; it is not exclusive",
+                None => "",
+            };
             match policy {
-                Some(policy) => format_values::approval_policy(policy, &scope),
+                Some(policy) => format_values::approval_policy(policy, &scope) + exclusive,
                 None => format!("remove the approval policy of {scope}"),
             }
         });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
-        let Self { scope, policy, existing_keys } = self;
+        let Self { scope, policy, existing_keys, exclusive: _ } = self;
         let is_on_keys = matches!(scope, Scope::Key(_)) || *existing_keys == Some(true);
         (is_on_keys && policy.is_some()).then(|| KEY_POLICY_STAYS.to_owned())
     }
@@ -122,6 +138,17 @@ impl CommandRules for SetApprovalPolicy {
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Holds(&[ReappliedChange::ApprovalPolicies])
     }
+}
+
+/// Refuses to make a policy exclusive that only central staff can satisfy.
+fn check_own_approvers(step: &mut ApplyContext, instance: &InstanceRecord) -> Result<(), Refusal> {
+    let Some(policy) = instance.approvals.clone() else { return Ok(()) };
+    let need = PolicyInForce::of(Scope::Instance(instance.id), policy);
+
+    crate::approvals::rehearse(step, |step| {
+        step.state.put_instance(instance);
+        check_satisfiable(step, &need)
+    })
 }
 
 impl SetApprovalPolicy {

@@ -130,7 +130,8 @@ pub(crate) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String 
 }
 
 pub(crate) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
-    let ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _, groups } = policy;
+    let ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _, groups, sign_grant } =
+        policy;
     let covered = match covered {
         CoveredActions::Preset(preset) => preset.to_string(),
         CoveredActions::Actions(actions) => {
@@ -146,9 +147,13 @@ pub(crate) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
     let groups = groups.as_ref().map_or_else(String::new, |names| {
         format!("; one from each of the groups {}", list(names.iter().map(|it| quoted(it)), ""))
     });
+    let grant = sign_grant.map_or_else(String::new, |grant| {
+        let (uses, life) = (counted(grant.uses.into(), "signature"), duration(grant.life_ms));
+        format!("; one approval permits up to {uses} of any messages within {life}")
+    });
     format!(
         "require {signed} by {quorum} principals (approver role: {role}{groups}) for {covered} in {scope}; \
-         requests expire after {life}"
+         requests expire after {life}{grant}"
     )
 }
 

@@ -1,5 +1,6 @@
 //! Describes key uses for approvers.
 
+use super::format_values::{counted, duration};
 use super::{CommandDescriber, quoted};
 use crate::codec::hex;
 use crate::keys::result_form::VersionPart;
@@ -59,6 +60,11 @@ impl KeyUsePurpose {
                     hex(digest)
                 )
             }
+            Self::Signatures { grant, is_mac } => format!(
+                "make up to {} of any messages that the requester chooses with {key}, within {} of the last approval",
+                counted(grant.uses.into(), if *is_mac { "MAC" } else { "signature" }),
+                duration(grant.life_ms)
+            ),
             Self::Verify { signature, version, message } => {
                 format!(
                     "verify one signature (SHA-256 {}) of one message (SHA-256 {}) with version {version} of {key}",

@@ -33,6 +33,7 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
         Command::AddCredential(_) | Command::AddIssuer(_) | Command::SetHomeRing(_) => true,
         Command::CreatePrincipal(create) => create.certificate.is_some(),
         Command::OnboardPrincipal(onboarding) => onboarding.gives_access(),
+        Command::OnboardTeam(team) => team.gives_access(),
         Command::CreateToken(create) => {
             create.principal != step.principal && !Mutant::OneIssuesTokens.active()
         }
@@ -105,6 +106,7 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
         | Command::RegisterResource(_)
         | Command::UnregisterResource(_) => has_guarded_effect(),
         Command::SetInstancePolicy(set) => instances::loosens(step, set) || has_guarded_effect(),
+        Command::SetRingDefaults(set) => instances::weakens_defaults(step, set),
         Command::DeleteRing(delete) => instances::moves_keys(step, delete),
         Command::AcknowledgeDeletions(acknowledge) => acknowledge.releases_erasure(&step.read()),
 
@@ -193,6 +195,7 @@ pub(super) fn opens_keys(step: &ApplyContext, who: &Authenticated, command: &Com
         | Command::InviteMember(_)
         | Command::LockKeyExport(_)
         | Command::OnboardPrincipal(_)
+        | Command::OnboardTeam(_)
         | Command::PurgeKey(_)
         | Command::RegisterResource(_)
         | Command::RemoveAccessDocument(_)
@@ -219,6 +222,7 @@ pub(super) fn opens_keys(step: &ApplyContext, who: &Authenticated, command: &Com
         | Command::SetMessageFormat(_)
         | Command::SetPublication(_)
         | Command::SetQuota(_)
+        | Command::SetRingDefaults(_)
         | Command::SetSuspension(_)
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)

@@ -1,16 +1,15 @@
-//! Finds the removals that take from an Administrator.
+//! Finds the removals that take from an Administrator of the cluster.
 
 use super::subject::Removal;
 use crate::access::grant::Subject;
 use crate::access::model::BindingRecord;
-use crate::access::roles::Role;
 use crate::approvals::requirements::bindings_with_groups;
 use crate::ids::PrincipalId;
 use crate::state::State;
 
 /// Whether a principal is an Administrator, or could be one through a group that its JWT asserts.
 pub(super) fn include(state: &State<'_>, id: PrincipalId, now_ms: u64) -> bool {
-    let Some(principal) = state.principal(id) else { return false };
+    let Some(principal) = state.principal(id).filter(|it| !it.is_service()) else { return false };
     let could_assert = |binding: &BindingRecord| {
         let Subject::Group(group) = &binding.grant.subject else { return false };
         let issuer = group.split_once(':').map(|(issuer, _)| issuer);
@@ -42,5 +41,5 @@ pub(super) fn are_impaired_by(state: &State<'_>, removal: &Removal<'_>, now_ms: 
 }
 
 fn are_made_by(binding: &BindingRecord, now_ms: u64) -> bool {
-    binding.grant.role == Role::Administrator && binding.is_current(now_ms)
+    binding.grant.administers_cluster() && binding.is_current(now_ms)
 }

@@ -81,7 +81,8 @@ impl<'a> Approvers<'a> {
     }
 
     pub(super) fn scopes_of(&self, id: PrincipalId) -> Vec<Scope> {
-        let subject = self.enabled(id).map(|principal| Subject::Principal(principal.id));
+        let person = self.enabled(id).filter(|principal| !principal.is_service());
+        let subject = person.map(|principal| Subject::Principal(principal.id));
         let bindings = subject.iter().flat_map(|own| bindings_with_groups(self.state, own));
         let approving = bindings.filter(|binding| self.are_made_by(binding));
         approving.map(|binding| binding.grant.scope).collect()

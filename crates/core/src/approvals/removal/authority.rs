@@ -7,6 +7,7 @@
 use super::administrators;
 use super::approvers::Approvers;
 use super::subject::Removal;
+use crate::access::entitlements;
 use crate::access::roles::{Action, Role};
 use crate::access::{Authenticated, role_holders};
 use crate::approvals::accepted_approvers;
@@ -116,9 +117,9 @@ fn outranks(state: &State<'_>, who: &Authenticated, removal: &Removal<'_>) -> bo
         if shown.credential_id() == Some(credential.id()) {
             return true;
         }
-        accepted_approvers::of_credential(state, &owner, credential)
+        entitlements::of_credential(state, &owner, credential)
     } else if let Removal::Token(token) = removal {
-        accepted_approvers::of_token(token)
+        entitlements::of_token(token)
     } else {
         return false;
     };
@@ -145,6 +146,6 @@ fn is_resumption(command: &Command) -> bool {
 
 fn appoints_administrator(state: &State<'_>, command: &Command) -> bool {
     let Command::BindRole(bind) = command else { return false };
-    bind.grant.role == Role::Administrator
+    bind.grant.administers_cluster()
         && state.binding(&bind.grant).is_none_or(|former| !bind.is_within(&former))
 }

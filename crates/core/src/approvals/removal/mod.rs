@@ -13,7 +13,7 @@ mod approvers;
 pub mod authority;
 pub(crate) mod veto;
 
-use crate::access::{Authenticated, HeldRoles};
+use crate::access::{Authenticated, HeldRoles, Resource};
 use crate::ids::PrincipalId;
 use crate::machine::command::Command;
 use crate::machine::context::ApplyContext;
@@ -30,7 +30,8 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
 
     let is_administrator = || {
         let held = HeldRoles::by(&state, step.principal, who.groups(), now_ms);
-        command.action().is_some_and(|action| held.administers(action))
+        let on = Resource::of_scope(&state, command.scope(&state));
+        command.action().is_some_and(|action| held.administers(action, on))
     };
     (approvers.are_impaired_by(&removal)
         || (approvers.can_request(&removal) && !is_administrator()))

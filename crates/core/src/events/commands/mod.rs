@@ -12,7 +12,7 @@ pub(crate) mod set_email_address;
 use super::model::{DeliveryRecord, NotificationDestination, StandingAlarm};
 use super::topic::Topic;
 use crate::health::deadlines::Deadline;
-use crate::ids::{PrincipalId, RecipientId};
+use crate::ids::{InstanceId, PrincipalId, RecipientId};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -42,9 +42,12 @@ pub struct AddSubscription {
     /// The topics to deliver; empty means all topics.
     #[n(3)]
     pub topics: BTreeSet<Topic>,
+    /// The instance to whose team the subscription belongs, instead of to the caller.
+    #[n(4)]
+    pub instance: Option<InstanceId>,
 }
 
-/// Removes a subscription of the caller, or of anybody if the caller manages principals.
+/// Removes a subscription, see [`super::model::SubscriptionRecord::is_managed_by`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RemoveSubscription {
     /// The name of the subscription.

@@ -1,7 +1,7 @@
 //! Unsubscribing from events.
 
 use super::RemoveSubscription;
-use crate::access::{HeldRoles, Resource};
+use crate::access::HeldRoles;
 use crate::machine::prelude::*;
 
 impl CommandRules for RemoveSubscription {
@@ -11,10 +11,10 @@ impl CommandRules for RemoveSubscription {
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
-        let manages = held.permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
         let mut named = step.read().subscriptions_named(&self.name).into_iter();
-        let found = named.find(|it| it.id == self.id && (it.owner == step.principal || manages));
+        let found = named.find(|it| it.id == self.id && it.is_managed_by(step.principal, &held));
         let found = found.ok_or(Refusal::NotFound { what: ObjectKind::Subscription })?;
+        step.record_result(AuditFacts::INSTANCE, &found.instance);
         step.state.delete_subscription(&found);
         Ok(Effect::Subscription(self.id))
     }

@@ -3,14 +3,20 @@
 use super::SetMail;
 use crate::access::model::PrincipalRecord;
 use crate::access::principal_helpers;
+use crate::access::services;
 use crate::events::model::DeliveryRecord;
 use crate::ids::RecipientId;
 use crate::machine::prelude::*;
+use crate::state::State;
 use crate::{limits, seal};
 
 impl CommandRules for SetMail {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(CommandName::SetMail, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn target(&self, state: &State<'_>) -> CommandTarget {
+        services::target(state, Some(self.principal))
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

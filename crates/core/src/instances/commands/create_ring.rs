@@ -35,6 +35,7 @@ impl CommandRules for CreateRing {
             created_by: step.principal,
             keys: 0,
             migration: None,
+            defaults: None,
         });
         Ok(Effect::Ring { instance, ring: id })
     }

@@ -58,7 +58,7 @@ impl CommandRules for DeleteInstance {
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
-        let removed = "The instance will be removed permanently, with its key rings, policies and role bindings.";
+        let removed = "The instance will be removed permanently, with its key rings, policies, services and role bindings.";
         Some(match effects.state.counts(self.instance).keys.iter().sum::<u64>() {
             0 => removed.to_owned(),
             _ => format!(

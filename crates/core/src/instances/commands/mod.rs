@@ -5,19 +5,24 @@ mod create_instance;
 mod create_ring;
 mod delete_instance;
 mod delete_ring;
+mod onboard_team;
 mod reopen_instance;
 mod set_deletion_floor;
 mod set_deletion_policy;
 mod set_quota;
+mod set_ring_defaults;
 
 // Layer of this file: records
 
+use super::model::KeyDefaults;
 use super::rules::InstanceRules;
+use crate::access::commands::OnboardPrincipal;
 use crate::annotations::AnnotationValues;
 use crate::approvals::policy::PolicyExtras;
 use crate::ids::{InstanceId, RingId};
 use crate::keys::lifecycle::DeletionPolicyChange;
 use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
 
 /// Creates an instance, with the key ring `default`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -134,4 +139,35 @@ pub struct SetQuota {
     /// The maximum request rate; `None` keeps the current value.
     #[n(2)]
     pub calls_per_second: Option<u32>,
+}
+
+/// Replaces the settings that new keys get from a key ring.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetRingDefaults {
+    /// The instance that contains the key ring.
+    #[n(0)]
+    pub instance: InstanceId,
+    /// The key ring.
+    #[n(1)]
+    pub ring: RingId,
+    /// All its defaults.
+    #[n(2)]
+    pub defaults: KeyDefaults,
+}
+
+/// Gives an instance to a team in one step, or changes which logins the team may link to its services.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OnboardTeam {
+    /// The team's instance.
+    #[n(0)]
+    pub instance: InstanceId,
+    /// The people, with their credentials and roles.
+    #[n(1)]
+    pub people: Vec<OnboardPrincipal>,
+    /// The login prefixes to add.
+    #[n(2)]
+    pub add_prefixes: BTreeSet<String>,
+    /// The login prefixes to remove. The services lose the logins under them.
+    #[n(3)]
+    pub remove_prefixes: BTreeSet<String>,
 }

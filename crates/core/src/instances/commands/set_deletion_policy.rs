@@ -9,6 +9,7 @@ use crate::instances::rules::InstanceRules;
 use crate::instances::{self, model::InstanceRecord};
 use crate::keys::lifecycle::DeletionPolicy;
 use crate::keys::model::KeyRecord;
+use crate::machine::outcome::TeamProblem;
 use crate::machine::prelude::*;
 use crate::state::State;
 use crate::{annotations, feature_levels, limits};
@@ -47,6 +48,7 @@ impl CommandRules for SetInstancePolicy {
             let former = instance.approvals.take();
             instance.approvals = extras.approval_policy(step, who, scope, former.as_ref())?;
             extras.record_policy(step, scope, former.as_ref(), instance.approvals.as_ref());
+            instance.exclusive_since.take_if(|_| instance.approvals.is_none());
             instance.annotations = annotations::update::write(
                 step,
                 instance.annotations.as_ref(),
@@ -145,6 +147,9 @@ impl SetInstancePolicy {
         }
         if step.read().instance_named(name).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Instance });
+        }
+        if !step.read().services(instance).is_empty() {
+            return Err(TeamProblem::HasServices.into());
         }
         LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
         Ok(Some(name))

@@ -12,6 +12,11 @@ impl CommandRules for UseKey {
         CommandSpec::of_key(CommandName::UseKey, self.purpose.action(), self.key)
     }
 
+    fn since(&self) -> u32 {
+        let is_for_several = matches!(self.purpose, KeyUsePurpose::Signatures { .. });
+        if is_for_several { crate::feature_levels::SAFE_DEFAULTS } else { 1 }
+    }
+
     fn implied_actions(&self, _: &ApplyContext) -> Vec<ImpliedAction> {
         match self.purpose {
             KeyUsePurpose::ReEncrypt { to, .. } => {

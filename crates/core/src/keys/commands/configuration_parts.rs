@@ -148,7 +148,12 @@ impl ConfigureKey {
 
     fn dual_delete(&self) -> SetApprovalPolicy {
         let policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
-        SetApprovalPolicy { scope: Scope::Key(self.key), policy: Some(policy), existing_keys: None }
+        SetApprovalPolicy {
+            scope: Scope::Key(self.key),
+            policy: Some(policy),
+            existing_keys: None,
+            exclusive: None,
+        }
     }
 }
 

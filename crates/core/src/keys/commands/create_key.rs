@@ -9,6 +9,7 @@ use crate::approvals::description::format_values::{self, counted, list, quoted};
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
 use crate::ids::KeyId;
 use crate::instances::check_open;
+use crate::instances::model::KeyDefaults;
 use crate::instances::rules::InstanceRules;
 use crate::keys::metadata::MetadataLimits;
 use crate::keys::model::{ImportExportFlags, KeyRecord, UsageLimit};
@@ -23,7 +24,7 @@ use crate::keys::{self, public_only, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::{annotations, feature_levels, instances, limits, seal};
-use conclave_formats::Algorithm;
+use conclave_formats::{Algorithm, KeyKind};
 
 impl CommandRules for CreateKey {
     fn about(&self) -> CommandSpec {
@@ -66,9 +67,10 @@ impl CommandRules for CreateKey {
         let instance = instance.ok_or(Refusal::NotFound { what: ObjectKind::Instance })?;
         check_open::is_open(instance.closing)?;
         instances::has_room(step, &instance)?;
-        if step.read().ring(self.instance, self.ring).is_none() {
-            return Err(Refusal::NotFound { what: ObjectKind::Ring });
-        }
+        let ring = step.read().ring(self.instance, self.ring);
+        let ring = ring.ok_or(Refusal::NotFound { what: ObjectKind::Ring })?;
+        let defaults = ring.defaults.unwrap_or_default();
+        self.check_ring_algorithm(step, defaults)?;
         if step.read().key(self.key).is_some() || step.read().tombstone(self.key.0).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Key });
         }
@@ -88,7 +90,7 @@ impl CommandRules for CreateKey {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
         }
         self.check_object(&options)?;
-        let every_ms = self.rotation_period(step, who, &rules, &options)?;
+        let every_ms = self.rotation_period(step, who, &rules, defaults, &options)?;
         let splits_rows = every_ms.is_some() || self.expires_at_ms.is_some();
         step.accept(Consequence::MissedRows, splits_rows && self.is_deterministic(&options))?;
 
@@ -140,6 +142,7 @@ impl CommandRules for CreateKey {
         if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
             key.upgrade_version_limit();
         }
+        allow_local_encryption(step, defaults, &mut key);
         let linked = self.prepare_object(step, who, &mut key)?;
         let is_public = self.is_imported() && self.public_only().is_some();
         if is_public {
@@ -232,6 +235,7 @@ impl CommandRules for CreateKey {
                 max_versions,
                 wrapped_import: _,
                 in_home_ring: _,
+                has_ring_algorithm: _,
                 object,
             }) = options.as_deref()
             {
@@ -299,6 +303,22 @@ impl CommandRules for CreateKey {
     }
 }
 
+/// Gives a new key its ring's cache age and message format, unless its kind or a policy rules local encryption out.
+fn allow_local_encryption(step: &mut ApplyContext, of_ring: KeyDefaults, key: &mut KeyRecord) {
+    if key.algorithm.spec().kind != KeyKind::Aead {
+        return;
+    }
+    if of_ring.max_cache_age_s.is_some() {
+        key.max_cache_age_s = of_ring.max_cache_age_s;
+        key.max_cache_age_s = key.cache_age_s(step.machine.approvals.as_ref()).ok();
+        step.record_result("max_cache_age_s", &key.max_cache_age_s);
+    }
+    if let Some(format) = of_ring.message_format {
+        key.message_format = Some(format);
+        step.record_result("message_format", &format.number());
+    }
+}
+
 impl CreateKey {
     /// The number of the key's first version, to which the material is bound.
     pub fn first_version(&self) -> u32 {
@@ -331,19 +351,23 @@ impl CreateKey {
             || options.transit.is_some_and(|transit| transit.features.convergent)
     }
 
-    /// Returns the key's rotation period. Deviating from the instance's, or stopping it with a low version limit, takes the
+    /// Returns the key's rotation period. Deviating from the ring's or the instance's, or stopping it with a low version limit, takes the
     /// right to change a key's policy.
     fn rotation_period(
         &self,
         step: &ApplyContext,
         who: &Authenticated,
         rules: &InstanceRules,
+        of_ring: KeyDefaults,
         options: &KeyOptions,
     ) -> Result<Option<u64>, Refusal> {
         // Others depend on a public key, or on equal ciphertexts, so these keys rotate only if they are told to.
-        let can_rotate =
-            !self.is_imported() && self.algorithm.is_cipher() && !self.is_deterministic(options);
-        let default = rules.rotate_every_ms.filter(|ms| *ms > 0 && can_rotate);
+        let can_rotate = !self.is_imported() && !self.is_deterministic(options);
+        let is_cipher = self.algorithm.is_cipher();
+        let is_for_ring = is_cipher || of_ring.algorithm == Some(self.algorithm);
+        let of_ring = of_ring.rotate_every_ms.filter(|_| is_for_ring);
+        let of_instance = rules.rotate_every_ms.filter(|ms| *ms > 0 && is_cipher);
+        let default = of_ring.or(of_instance).filter(|_| can_rotate);
         let every_ms = self.rotate_every_ms.or(default.filter(|_| !options.no_default_rotation));
         let stops_early = options.max_versions.is_some_and(|it| it < limits::VERSIONS_PER_KEY);
         if default.is_some() && (every_ms != default || stops_early) {
@@ -352,6 +376,19 @@ impl CreateKey {
         }
         let (is_transit_key, level) = (options.transit.is_some(), step.machine.feature_level());
         every_ms.map(|it| rotation::check_key_period(it, is_transit_key, level)).transpose()
+    }
+
+    /// Refuses a command whose node had not yet applied a change of the ring's algorithm.
+    fn check_ring_algorithm(
+        &self,
+        step: &ApplyContext,
+        of_ring: KeyDefaults,
+    ) -> Result<(), Refusal> {
+        let is_default = self.options.as_ref().is_some_and(|it| it.has_ring_algorithm.is_some());
+        if is_default && step.approved_by.is_empty() && self.algorithm != of_ring.new_algorithm() {
+            return Err(Refusal::Superseded);
+        }
+        Ok(())
     }
 
     /// Refuses a command whose node had not yet applied a change of the caller's home ring. Approvers agree to the ring

@@ -445,6 +445,9 @@ pub struct KeyOptions {
     /// Makes the key, which must be a secret, an object.
     #[n(10)]
     pub object: Option<super::object::NewObject>,
+    /// Set if the request named no algorithm, so that the command's must be that of the key ring.
+    #[n(11)]
+    pub has_ring_algorithm: Option<bool>,
 }
 
 /// Trims a key's oldest versions, or brings back those that are not erased yet.

@@ -130,6 +130,8 @@ impl KeyOptions {
                     wrapped_import.declare(record);
                 },
                 in_home_ring: record.fact("in_home_ring", in_home_ring),
+                has_ring_algorithm: record
+                    .exempt(has_ring_algorithm, "the record has the algorithm"),
                 access_policy: if let Some(access_policy) = access_policy {
                     access_policy.declare(record, SETTINGS_AUDITED);
                 },

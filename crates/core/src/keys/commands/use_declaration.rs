@@ -47,6 +47,10 @@ impl KeyUsePurpose {
                 record.fact(VERSION, version);
                 record.fact(DIGEST, input);
             }
+            Self::Signatures { grant, is_mac: _ } => {
+                record.fact("grant_uses", &grant.uses);
+                record.fact("grant_ms", &grant.life_ms);
+            }
             Self::Encapsulate => {}
             Self::DecryptMessage { header, branch_key } => {
                 record.flag("local_message", true);

@@ -6,6 +6,7 @@ mod precondition_refusal;
 mod refusal;
 mod refusal_details;
 mod restriction_refusal;
+mod team_refusal;
 
 pub use ceremony_refusal::CeremonyProblem;
 pub use issuer_refusal::IssuerProblem;
@@ -15,6 +16,7 @@ pub use refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
 pub use restriction_refusal::RestrictionProblem;
+pub use team_refusal::TeamProblem;
 
 use crate::access::grant::Scope;
 use crate::access::roles::Action;

@@ -7,6 +7,7 @@ use super::refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
 use super::restriction_refusal::RestrictionProblem;
+use super::team_refusal::TeamProblem;
 use crate::access::roles::{Action, Role};
 use crate::approvals::entitlement::EntitlementKind;
 use crate::ids::{CeremonyId, KeyId, MemberId};
@@ -95,8 +96,8 @@ pub enum Refusal {
         #[n(0)]
         role: Role,
     },
-    /// The role can be bound only in the cluster scope.
-    #[error("the {role} role can be bound only at cluster scope")]
+    /// The role cannot be bound in so narrow a scope.
+    #[error("the {role} role cannot be bound in this scope")]
     #[n(8)]
     RoleScope {
         /// The role.
@@ -503,6 +504,10 @@ pub enum Refusal {
     #[error("{0}")]
     #[n(66)]
     Precondition(#[n(0)] PreconditionProblem),
+    /// The command or the key use crosses the boundary of a team's instance.
+    #[error("{0}")]
+    #[n(74)]
+    Team(#[n(0)] TeamProblem),
     /// A restarted member may not receive the wrapping keys from a peer; custodians must unseal it.
     #[error("the node cannot be unsealed by its peers: {why}")]
     #[n(48)]
@@ -551,6 +556,7 @@ impl Refusal {
             Self::Restriction(problem) => problem.reason(),
             Self::Issuer(problem) => problem.reason(),
             Self::Precondition(problem) => problem.reason(),
+            Self::Team(problem) => problem.reason(),
             Self::Expired => Reason::Expired,
             Self::WindowOver { .. } => Reason::WindowOver,
             Self::Retention { .. } => Reason::Retention,
@@ -784,11 +790,5 @@ impl LimitKind {
             return Err(Refusal::Limit { what: self, limit: limit as u64 });
         }
         Ok(())
-    }
-}
-
-impl From<RestrictionProblem> for Refusal {
-    fn from(problem: RestrictionProblem) -> Self {
-        Self::Restriction(problem)
     }
 }

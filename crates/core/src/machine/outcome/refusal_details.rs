@@ -417,6 +417,18 @@ pub enum LimitKind {
     /// Keys of a bulk request.
     #[n(38)]
     KeysPerRequest,
+    /// Services of an instance.
+    #[n(39)]
+    Services,
+    /// Login prefixes of an instance.
+    #[n(40)]
+    LoginPrefixes,
+    /// Subscriptions of an instance.
+    #[n(41)]
+    TeamSubscriptions,
+    /// People of one onboarding.
+    #[n(42)]
+    People,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -456,6 +468,10 @@ impl std::fmt::Display for LimitKind {
             Self::OwnSubscriptions => "subscriptions per principal",
             Self::Entitlements => "roles and credentials accepted at once; name fewer principals",
             Self::InstanceBindings => "role bindings per instance",
+            Self::Services => "services per instance",
+            Self::LoginPrefixes => "login prefixes per instance",
+            Self::TeamSubscriptions => "subscriptions per instance",
+            Self::People => "people per onboarding",
             Self::Networks => "networks per instance",
             Self::Attributes => "attributes per object",
             Self::AttributeBytes => "bytes of attributes per object",

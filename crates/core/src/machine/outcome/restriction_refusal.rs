@@ -1,5 +1,6 @@
 //! The refusals that concern narrowed role bindings.
 
+use super::refusal::Refusal;
 use crate::access::roles::{Action, Role};
 use crate::limits;
 use conclave_formats::Reason;
@@ -125,5 +126,11 @@ impl RestrictionProblem {
         if let Self::ContextMismatch { condition, .. } = self {
             facts.insert("condition", condition.clone());
         }
+    }
+}
+
+impl From<RestrictionProblem> for Refusal {
+    fn from(problem: RestrictionProblem) -> Self {
+        Self::Restriction(problem)
     }
 }

@@ -21,8 +21,8 @@ pub struct LedgerWriter {
     position: LedgerPosition,
     /// The facts last written for [`Table::Meta`], whose records change with every entry while their facts rarely do.
     meta: BTreeMap<Vec<u8>, Option<LedgerFact>>,
-    /// Rings that were written as existing. Each new key changes its ring's record, but not that fact.
-    rings: BTreeSet<Vec<u8>>,
+    /// Likewise for the key rings that exist. Each new key changes its ring's record.
+    rings: BTreeMap<Vec<u8>, Option<LedgerFact>>,
 }
 
 /// Lines to append to a ledger.
@@ -85,7 +85,7 @@ impl LedgerWriter {
 
     /// Continues a ledger that ends at `position`.
     pub fn resume(position: LedgerPosition) -> Self {
-        Self { position, meta: BTreeMap::new(), rings: BTreeSet::new() }
+        Self { position, meta: BTreeMap::new(), rings: BTreeMap::new() }
     }
 
     /// Index of the last entry that the ledger reflects.
@@ -115,7 +115,9 @@ impl LedgerWriter {
                 (Table::Meta, _) => {
                     self.meta.insert(key.to_vec(), fact.clone()).as_ref() == Some(&fact)
                 }
-                (Table::Rings, Some(_)) => !self.rings.insert(key.to_vec()),
+                (Table::Rings, Some(_)) => {
+                    self.rings.insert(key.to_vec(), fact.clone()).as_ref() == Some(&fact)
+                }
                 (Table::Rings, None) => {
                     self.rings.remove(key);
                     false

@@ -35,7 +35,8 @@ pub(super) fn apply_pending(step: &mut ApplyContext, seal: &mut SealRecord, inde
     let policy = plan.policy.approval_policy();
     let set_at = Some(step.index);
     step.machine.approvals = policy.clone().map(|policy| ApprovalPolicy { set_at, ..policy });
-    let set_policy = SetApprovalPolicy { scope: Scope::Cluster, policy, existing_keys: None };
+    let set_policy =
+        SetApprovalPolicy { scope: Scope::Cluster, policy, existing_keys: None, exclusive: None };
     parts::audit(step, WHOLE, &Command::SetApprovalPolicy(set_policy), None);
 
     for (person, hash) in plan.principals().zip(token_hashes) {

@@ -100,6 +100,7 @@ fn add_admin(
         joined: None,
         home_rings: None,
         home_instance: None,
+        instance: None,
         suspended: None,
         disabled_at: None,
         suspended_at: None,

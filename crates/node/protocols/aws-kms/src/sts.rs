@@ -38,7 +38,12 @@ pub(crate) async fn serve(request: &AwsRequest, body: &[u8], id: &str) -> AwsRes
 
 /// Returns the ARN of a principal, which is the same with every kind of credentials.
 pub(crate) fn arn(partition: &str, account: Account, principal: &str) -> String {
-    format!("arn:{partition}:iam::{account}:user/{principal}")
+    format!("arn:{partition}:iam::{account}:user/{}", iam_name(principal))
+}
+
+/// Writes the service `shop/app` as `shop+app`, because all before a slash is an ARN's path, which has no meaning.
+pub(crate) fn iam_name(principal: &str) -> String {
+    principal.replace('/', "+")
 }
 
 /// Returns the status and the body of an error, for which STS has its own names.

@@ -5,6 +5,7 @@ use crate::signature::TARGET;
 use crate::sts::{self, ACCESS_DENIED, EXPIRED_IDENTITY, NAMESPACE, escaped};
 use conclave_formats::Reason;
 use conclave_formats::access_key::AccessKeyId;
+use conclave_formats::names::qualified;
 use conclave_formats::token::find_bearer;
 use conclave_formats::values::time::UtcTime;
 use conclave_front::http_helpers::fields;
@@ -84,8 +85,8 @@ async fn credentials(form: &Form, client: InProcessClient, id: &str) -> AwsResul
             "session policies are not supported; narrow the principal's roles with: conclave role bind --only",
         ));
     }
-    if role != caller.principal {
-        let name = &caller.principal;
+    let name = sts::iam_name(&caller.principal);
+    if role != name && role != qualified::split(&caller.principal).1 {
         let message = format!(
             "the JWT belongs to the principal {name}, which cannot act as {}; end RoleArn with role/{name}",
             shown(role)

@@ -107,7 +107,7 @@ impl Viewer {
     /// Whether the network rules of the instance let the principal perform `action` from its present address.
     pub(crate) fn reaches(&self, action: Action, instance: &str) -> bool {
         let is_refused = self.roles.instances.get(instance).is_some_and(|it| it.refuses_address);
-        !is_refused || self.roles.held.administers(action)
+        !is_refused || self.roles.held.administers(action, Resource::Cluster)
     }
 
     /// The names of the instances to which any binding applies, in order.
@@ -203,7 +203,8 @@ impl Viewer {
         let approves = |binding: &v1::Binding| {
             let roles = binding.role.parse::<Role>().ok().zip(self.roles.approver_role);
             roles.is_some_and(|(bound, needed)| {
-                bound.approves_as(needed) || bound == Role::Administrator
+                bound.approves_as(needed)
+                    || (bound == Role::Administrator && binding.scope == "cluster")
             }) && binding.restriction.is_none()
                 && matches!(Place::of_scope(&binding.scope), Place::Cluster | Place::Instance(_))
         };

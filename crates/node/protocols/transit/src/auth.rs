@@ -4,6 +4,7 @@ use crate::request::TransitRequest;
 use crate::response::{Failure, Reply, TransitResult, time_text};
 use conclave_core::limits;
 use conclave_formats::Reason;
+use conclave_formats::names::qualified;
 use conclave_proto::{rpc, v1};
 use prost_types::Timestamp;
 use serde_json::{Value, json};
@@ -46,7 +47,8 @@ pub(crate) async fn login(request: &mut TransitRequest) -> TransitResult {
         if failure.is_invalid_token() { invalid(&failure.message) } else { failure }
     };
     let caller = request.caller().await.map_err(refused)?;
-    if is_approle && role != caller.principal && role != caller.principal_id {
+    let (_, short_name) = qualified::split(&caller.principal);
+    if is_approle && ![&caller.principal, short_name, &caller.principal_id].contains(&&*role) {
         return Err(invalid(""));
     }
     let made = request.call::<rpc::LogIn>(v1::LogInRequest::default()).await.map_err(refused)?;

@@ -48,6 +48,11 @@ pub fn principal(
             .and_then(|id| state.instance(id))
             .map(|it| it.name)
             .unwrap_or_default(),
+        instance: record
+            .instance
+            .and_then(|id| state.instance(id))
+            .map(|it| it.name)
+            .unwrap_or_default(),
         id: record.id.to_string(),
         name: record.name,
         disabled: record.disabled,

@@ -33,6 +33,10 @@ pub(crate) fn of(state: &State<'_>, point: &ViewAndTime, record: &ApprovalRecord
     let mut context = AccessContext { state, point, scope: record.scope, sentences: Vec::new() };
     context.add_command(&record.command());
 
+    if record.is_for_own_role() {
+        context.sentences.push("The requester asks for this role for themselves.".to_owned());
+    }
+
     let needs = record.needs(state);
     let groups: BTreeSet<_> =
         needs.iter().flat_map(|need| need.policy.groups()).map(|it| quoted(it)).collect();
@@ -106,8 +110,9 @@ impl AccessContext<'_> {
             Command::SetHomeRing(set) => {
                 self.add_users(Scope::Ring(set.instance, set.ring));
             }
-            Command::OnboardPrincipal(onboard) => {
-                for part in onboard.parts() {
+            Command::SetRingDefaults(set) => self.add_users(Scope::Ring(set.instance, set.ring)),
+            Command::OnboardPrincipal(_) | Command::OnboardTeam(_) => {
+                for part in command.access_parts() {
                     self.add_command(&part);
                 }
             }
@@ -239,7 +244,9 @@ impl AccessContext<'_> {
         let mut counts = vec![(tokens.len(), "token"), (access_keys.len(), "access key")];
         let mut named = Vec::new();
         match self.scope {
-            Scope::Cluster => named.extend(logins.map(|login| quoted(&login.id()))),
+            scope if scope == Scope::Cluster || principal.instance.is_some() => {
+                named.extend(logins.map(|login| quoted(&login.id())))
+            }
             // A tenant can name any principal in a request, and must not learn its identities that way.
             _ => counts.push((logins.count(), "other credential")),
         }

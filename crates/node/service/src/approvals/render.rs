@@ -9,7 +9,7 @@ use crate::keys::render::name_of;
 use crate::request::read_point::ViewAndTime;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
-use conclave_core::access::{Authenticated, Resource};
+use conclave_core::access::{AccessLookup, Authenticated, Resource};
 use conclave_core::approvals::entitlement::Entitlement;
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
 use conclave_core::approvals::signing::SigningRule;
@@ -49,6 +49,9 @@ pub fn policy(
         security_keys: policy.signing.needs_security_key(),
         groups: policy.groups().cloned().collect(),
         missing_approvers: 0,
+        grant_uses: policy.sign_grant.map_or(0, |grant| grant.uses),
+        grant_for_s: policy.sign_grant.map_or(0, |grant| grant.life_ms / 1_000),
+        exclusive: matches!(scope, Scope::Instance(id) if state.exclusive_since(id).is_some()),
     }
 }
 
@@ -100,7 +103,7 @@ pub fn approval(
             ApprovalState::Open => {
                 description(state, record, instance) + &row_warnings(state, record, point.now)
             }
-            _ => description(state, record, instance),
+            _ => description(state, record, instance) + &uses_left(record),
         } + &name_warnings::of_request(state, record)
             + &accepted(record),
         irreversible: match now {
@@ -123,7 +126,7 @@ pub fn approval(
         agreements: record.approvals.iter().map(agreement).collect(),
         needed: record.quorum.get().into(),
         state: now.name().to_owned(),
-        expires_at: Some(timestamp(record.expires_at_ms)),
+        expires_at: Some(timestamp(record.uses.map_or(record.expires_at_ms, |it| it.until_ms))),
         executed_index,
         failure,
         missing: (now == ApprovalState::Open)
@@ -266,6 +269,10 @@ fn bulk_progress(record: &ApprovalRecord) -> Option<v1::BulkProgress> {
 /// Returns the key that a request is about, if there is one.
 pub fn key_id(record: &ApprovalRecord) -> Option<KeyId> {
     if let Scope::Key(id) = record.scope { Some(id) } else { None }
+}
+
+fn uses_left(record: &ApprovalRecord) -> String {
+    record.uses.map(|uses| format!("; {} unused", uses.left)).unwrap_or_default()
 }
 
 /// Tells approvers which consequences the requester has accepted.

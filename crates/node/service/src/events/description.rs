@@ -17,6 +17,9 @@ use conclave_core::state::State;
 use conclave_formats::values::time::UtcTime;
 use serde_json::{Map, Value, json};
 
+/// Slack splits a message above 4,000 characters, and the other chat services accept more.
+const CHAT_DETAILS_CHARS: usize = 3_000;
+
 /// A human-readable description of an event, with its structured fields.
 pub(super) struct EventDescription {
     topic: &'static str,
@@ -78,6 +81,22 @@ impl EventDescription {
         text
     }
 
+    /// Builds the payload for the chat service on `host`.
+    pub(super) fn chat_json(self, host: &str, cluster: &str, has_missed: bool) -> Value {
+        let missed = if has_missed { "Some earlier events were lost." } else { "" };
+        let mut details: String = self.details.chars().take(CHAT_DETAILS_CHARS).collect();
+        if details.len() < self.details.len() {
+            details.push('…');
+        }
+
+        let parts = [&self.sentences(), &details, &self.commands.join("\n"), missed];
+        let parts = parts.map(str::trim).into_iter().filter(|part| !part.is_empty());
+        super::chat::message(
+            host,
+            &format!("[conclave {cluster}] {}", Vec::from_iter(parts).join("\n\n")),
+        )
+    }
+
     /// Builds the JSON payload for a webhook.
     pub(super) fn json(mut self, cluster: &str, has_missed: bool) -> Value {
         let text = self.sentences();
@@ -103,6 +122,12 @@ pub(super) fn say(state: &State<'_>, point: &ViewAndTime, event: &EventRecord) -
             EventKind::DeadlineNear { deadline } => {
                 super::deadlines::describe(state, point, event, deadline)
             }
+            EventKind::ApprovalDecided { approval } => {
+                super::access::outcome(state, point, event, *approval)
+            }
+            EventKind::AccessChanged { change } => {
+                super::access::change(state, point, event, change)
+            }
             _ => of_cluster(state, event, &by_whom(by.as_deref())),
         },
     };
@@ -113,7 +138,9 @@ pub(super) fn say(state: &State<'_>, point: &ViewAndTime, event: &EventRecord) -
             | EventKind::Recovery { news: CustodianRecoveryStatus::Begun { .. }, .. }
     );
     said.page = match (&event.kind, event.key) {
-        (EventKind::ApprovalWaits { approval }, _) => Some(format!("approvals/{approval}")),
+        (EventKind::ApprovalWaits { approval } | EventKind::ApprovalDecided { approval }, _) => {
+            Some(format!("approvals/{approval}"))
+        }
         (_, key) => key.map(|key| format!("keys/{key}")),
     };
     // Only principals who can approve the request receive this event, and they may see the details of its key.

@@ -60,7 +60,11 @@ fn selected(events: &[EventRecord]) -> Vec<(&EventRecord, usize)> {
 /// Returns the subject by which events are grouped: an approval request, a recovery, a deadline or a key.
 fn thing(event: &EventRecord) -> Option<Uuid> {
     match &event.kind {
-        EventKind::ApprovalWaits { approval } => Some(approval.0),
+        EventKind::ApprovalWaits { approval } | EventKind::ApprovalDecided { approval } => {
+            Some(approval.0)
+        }
+        // No change of access may hide another, or an alarm.
+        EventKind::AccessChanged { .. } => Some(Uuid::from_u64_pair(1, event.seq)),
         EventKind::Recovery { goal, .. } => Some(goal.id().0),
         EventKind::DeadlineNear { deadline } if event.key.is_none() => {
             Some(Uuid::from_u64_pair(0, deadline.fingerprint()))

@@ -4,7 +4,9 @@
 //! recipient's position only after delivery, so a node that takes over may send duplicates but skips nothing.
 //! Recipients are served concurrently, and no other work waits for them.
 
+mod access;
 mod approval_summary;
+mod chat;
 mod deadlines;
 mod description;
 mod mail;

@@ -134,7 +134,7 @@ impl NotificationBuilder<'_> {
                     next,
                 )
             }
-            NotificationDestination::Webhook { wrapped, .. } => {
+            NotificationDestination::Webhook { wrapped, is_chat, host } => {
                 let opened = self.key_use.with_wrapping(
                     self.point,
                     Some(wrapped.generation),
@@ -149,7 +149,10 @@ impl NotificationBuilder<'_> {
                 let messages = said.into_iter().map(|(seq, said)| WebhookEventMessage {
                     next: seq + 1,
                     id: id(seq),
-                    body: said.json(cluster, has_missed).to_string(),
+                    body: match is_chat {
+                        Some(_) => said.chat_json(host, cluster, has_missed).to_string(),
+                        None => said.json(cluster, has_missed).to_string(),
+                    },
                 });
                 NotificationPayload::Webhook(webhook, messages.collect())
             }

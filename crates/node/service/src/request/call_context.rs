@@ -354,8 +354,8 @@ impl CallContext {
         (*self.claim).as_ref().map_err(Clone::clone)
     }
 
-    /// Whether the call serves another product's client, which has no way to accept a consequence.
-    pub(super) fn is_of_other_product(&self) -> bool {
+    /// Whether the call serves another product's client, which cannot accept a consequence and expects that product's defaults.
+    pub fn is_of_other_product(&self) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| attempt.operation().is_some())
             && !self.confirms_first
     }

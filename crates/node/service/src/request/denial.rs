@@ -95,7 +95,14 @@ impl ViewAndTime {
             );
         }
 
-        if role.is_cluster_only() {
+        let held = HeldRoles::by(&*self.view, caller.id, &caller.groups, self.now.rights_ms());
+        if role == Role::Administrator
+            && held.scopes(Action::ManagePrincipals).next().is_some()
+            && held.on(Resource::Cluster).next().is_none()
+        {
+            return Some("ask an Administrator of the whole cluster; that of an instance manages only its services and roles".into());
+        }
+        if role.is_administrative() {
             return Some(advice::ask_holder(role));
         }
 
@@ -106,7 +113,6 @@ impl ViewAndTime {
         let place = self.place(call, state, AccessTarget::Scope(&selector::scope(named).ok()?));
         let place = place.unwrap_or(Resource::UnknownKey);
         let now_ms = self.now.rights_ms();
-        let held = HeldRoles::by(&*self.view, caller.id, &caller.groups, now_ms);
         let scope = self.readable_key(state, &held, place).unwrap_or_else(|| named.to_owned());
 
         // A binding with a condition would keep it, and another one would lift it.

@@ -14,6 +14,7 @@ pub(crate) mod fair_queue;
 pub mod fair_slots;
 pub mod mutation;
 pub mod node_context;
+pub mod principals;
 pub(crate) mod proposal_signer;
 pub mod read_point;
 pub(crate) mod replacement;

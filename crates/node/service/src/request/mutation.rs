@@ -5,21 +5,21 @@ use super::node_context::NodeContext;
 use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ViewAndTime};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
-use super::validate::KeySelector;
+use super::validate::{KeySelector, PrincipalSelector, SubjectSelector};
 use crate::approvals::confirmation;
 use crate::error::{ApiError, advice};
 use crate::limits::PREPARE_ATTEMPTS;
-use conclave_core::access::Authenticated;
 use conclave_core::access::roles::Action;
+use conclave_core::access::{Authenticated, Resource};
 use conclave_core::approvals::removal::authority;
-use conclave_core::approvals::repeated;
+use conclave_core::approvals::{own_role, repeated};
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::feature_levels;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId};
 use conclave_core::keys::model::KeyRecord;
-use conclave_core::machine::command::{Command, CommandKind, Scope};
+use conclave_core::machine::command::{Command, CommandKind, Scope, Subject};
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::machine::entry::{Caller, CredentialRef, Proposal};
 use conclave_core::machine::idempotency::stored_response;
@@ -95,6 +95,16 @@ impl PrepareContext<'_> {
         found.map(|(_, ring)| ring).ok_or_else(missing)
     }
 
+    /// Resolves a principal selector, or fails with `NOT_FOUND`.
+    pub fn principal(&self, selector: &PrincipalSelector) -> Result<PrincipalId, ApiError> {
+        self.point.principal(self.call, &self.state, selector)
+    }
+
+    /// Resolves the principal or group of a role binding, or fails with `NOT_FOUND`.
+    pub fn subject(&self, selector: &SubjectSelector) -> Result<Subject, ApiError> {
+        selector.resolve(&self.state, |principal| self.principal(principal))
+    }
+
     /// Resolves a scope selector, or fails with `NOT_FOUND`.
     pub fn scope(&self, selector: &ScopeSelector) -> Result<Scope, ApiError> {
         let found = self.point.scope(self.call, &self.state, selector);
@@ -158,8 +168,8 @@ fn explain_refusal(
     }
 }
 
-/// Prepares the command of a caller whose roles do not permit it. Returns `None` unless [`authority`] covers the command.
-/// An instance's network rules then do not apply, or its Manager could shut out those who want to remove that Manager.
+/// Prepares the command of a caller whose roles do not permit its action on the mutation's target. Returns `None` unless
+/// the command manages a service of the caller's team, asks for a role of its own, or [`authority`] covers it.
 fn prepared_without_role(
     mutation: &Mutation<'_>,
     preparation: &PrepareContext<'_>,
@@ -172,20 +182,41 @@ fn prepared_without_role(
 
     let now_ms = point.now.rights_ms();
     let who = point.authenticate(call).ok()?;
-    let is_approver = authority::approver_role(state, &who, now_ms).is_some();
-    if !is_approver && mutation.action != Action::ManagePrincipals {
-        return None;
-    }
+    let held = point.held(&who);
     let command = match prepare(preparation) {
         Ok(command) => command,
-        // The error can reveal which names exist.
-        Err(error) => return is_approver.then_some(Err(error)),
+        Err(error) => {
+            // The error can reveal which names exist.
+            let may_know = authority::approver_role(state, &who, now_ms).is_some()
+                || (mutation.action == Action::ManagePrincipals
+                    && held.scopes(Action::ManagePrincipals).next().is_some());
+            return may_know.then_some(Err(error));
+        }
     };
 
-    // After the first attempt, the state no longer shows that a revoked credential was the caller's.
+    // After the first attempt, the state no longer shows whose a revoked credential was.
     let is_retry = matches!(command, Command::RevokeCredential(_))
         && stored_result(state, who.caller(), mutation.idempotency).is_some();
-    (is_retry || authority::covers(state, &who, &command, now_ms)).then_some(Ok((who, command)))
+    // No network rule applies here, or an instance's Manager could shut out those who want to remove that Manager.
+    if is_retry || authority::covers(state, &who, &command, now_ms) {
+        return Some(Ok((who, command)));
+    }
+
+    let on = Resource::of_scope(state, command.scope(state));
+    if own_role::is_own(state, &who, &command, now_ms) {
+        if call.reason.is_none() || !own_role::may_ask(state, &who, &command, now_ms) {
+            return Some(Err(Refusal::SelfGrant.into()));
+        }
+    } else if held.permit(mutation.action, on).is_err() {
+        return None;
+    }
+
+    if command.is_stop() {
+        call.revokes();
+    }
+    mutation.on.note(call, Some(on));
+    let admitted = on.instance().map_or(Ok(()), |id| point.admit(call, mutation.action, id));
+    Some(admitted.map(|()| (who, command)))
 }
 
 /// Authorizes, signs and proposes commands that change the replicated state.

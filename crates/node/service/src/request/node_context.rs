@@ -22,6 +22,7 @@ use crate::keys::usage_counters::UsageCounters;
 use crate::limits::{NODE_STAGGER_MS, REPORT_TIMEOUT};
 use crate::metrics::Metrics;
 use arc_swap::ArcSwap;
+use conclave_core::ids::InstanceId;
 use conclave_core::ids::PrincipalId;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::membership::claims::ClaimId;
@@ -36,6 +37,8 @@ use std::time::Duration;
 
 /// Checking a webhook's destination resolves its host name, which occupies a thread for up to seconds.
 const WEBHOOK_CHECKS: SlotLimits = SlotLimits { running: 4, waiting: 1_024, per_owner: 64 };
+/// Each report reads the whole log, and they share one budget of memory, so they take turns.
+const INSTANCE_REPORTS: SlotLimits = SlotLimits { running: 1, waiting: 64, per_owner: 2 };
 
 /// Node-wide context for request handlers: configuration, clock, latest view, replica and read barriers.
 pub struct NodeContext {
@@ -61,6 +64,8 @@ pub struct NodeContext {
     pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
     /// Limits the concurrent checks of webhook destinations.
     pub webhook_checks: FairSlots<PrincipalId>,
+    /// The reports that this node computes for teams.
+    pub instance_reports: FairSlots<InstanceId>,
     /// The progress of this node's erasure pass.
     pub(crate) erasure_pass: Arc<PassTracker>,
     /// The open `WatchKeys` streams.
@@ -110,6 +115,7 @@ impl NodeContext {
             quota,
             searches,
             webhook_checks: FairSlots::new(WEBHOOK_CHECKS),
+            instance_reports: FairSlots::new(INSTANCE_REPORTS),
             replica,
         }
     }

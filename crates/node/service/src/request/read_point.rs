@@ -148,7 +148,9 @@ impl ViewAndTime {
         role: Role,
         scope: &str,
     ) -> Result<ScopeSelector, ApiError> {
-        if !scope.is_empty() || role.is_cluster_only() {
+        let is_of_cluster =
+            role == Role::Operator || (role == Role::Administrator && call.instance.is_none());
+        if !scope.is_empty() || is_of_cluster {
             return selector::scope(scope);
         }
 
@@ -366,9 +368,9 @@ impl ViewAndTime {
         }
     }
 
-    /// Whether an Administrator binding of the caller permits `action`.
+    /// Whether a cluster-wide Administrator binding of the caller permits `action`.
     fn administers(&self, call: &CallContext, action: Action) -> bool {
-        let holds = |who| self.held(&who).administers(action);
+        let holds = |who| self.held(&who).administers(action, Resource::Cluster);
         Role::Administrator.permits(action) && self.authenticate(call).is_ok_and(holds)
     }
 

@@ -7,8 +7,8 @@ use crate::limits::{LIST_DEFAULT, LIST_MAX};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::signing::SigningKey;
 use conclave_core::ids::{ApprovalId, CeremonyId, PrincipalId, RequestId, TokenId};
+use conclave_core::instances::model::KeyDefaults;
 use conclave_core::machine::command::{Algorithm, Subject};
-use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
 use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::metadata::REQUEST_ID;
@@ -33,17 +33,6 @@ impl fmt::Display for PrincipalSelector {
             Self::Id(id) => id.fmt(f),
             Self::Name(name) => f.write_str(name),
         }
-    }
-}
-
-impl PrincipalSelector {
-    /// Returns the principal's id, looking a name up in `state`.
-    pub fn resolve(&self, state: &State<'_>) -> Result<PrincipalId, ApiError> {
-        let found = match self {
-            Self::Id(id) => Some(*id),
-            Self::Name(name) => state.principal_named(name),
-        };
-        found.ok_or_else(|| ApiError::not_found(ObjectKind::Principal, self))
     }
 }
 
@@ -85,7 +74,7 @@ pub fn alias(text: &str) -> Result<Option<String>, ApiError> {
 /// Parses an algorithm name. An empty name selects the default.
 pub fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
     if text.is_empty() {
-        return Ok(Algorithm::Aes256GcmSiv);
+        return Ok(KeyDefaults::default().new_algorithm());
     }
     text.parse::<Algorithm>().map_err(|error| ApiError::field("algorithm", error))
 }
@@ -141,7 +130,12 @@ pub fn label_names(field: &str, given: Vec<String>) -> Result<Vec<String>, ApiEr
     Ok(unique.into_iter().collect())
 }
 
-/// Validates the name of a new principal.
+/// Validates the name of a new principal, which may be a service.
+pub fn principal_or_service_name(text: &str) -> Result<(), ApiError> {
+    names::full_principal_name(text).map_err(|error| ApiError::field("name", error))
+}
+
+/// Validates the name of a new person.
 pub fn principal_name(text: &str) -> Result<(), ApiError> {
     names::principal_name(text).map_err(|error| ApiError::field("name", error))
 }
@@ -152,7 +146,7 @@ pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(PrincipalSelector::Id(PrincipalId(id)));
     }
-    match names::principal_name(text) {
+    match names::full_principal_name(text) {
         Ok(()) => Ok(PrincipalSelector::Name(text.to_owned())),
         Err(error) => {
             Err(ApiError::field("principal", format!("expected an ID (UUID) or a name; {error}")))
@@ -235,10 +229,14 @@ pub enum SubjectSelector {
 }
 
 impl SubjectSelector {
-    /// Resolves the subject against `state`.
-    pub fn resolve(&self, state: &State<'_>) -> Result<Subject, ApiError> {
+    /// Resolves the subject against `state`. `principal` resolves the name of a principal.
+    pub fn resolve(
+        &self,
+        state: &State<'_>,
+        principal: impl FnOnce(&PrincipalSelector) -> Result<PrincipalId, ApiError>,
+    ) -> Result<Subject, ApiError> {
         match self {
-            Self::Principal(selector) => selector.resolve(state).map(Subject::Principal),
+            Self::Principal(selector) => principal(selector).map(Subject::Principal),
             Self::Group(group) => Ok(group_subject(state, group)),
         }
     }

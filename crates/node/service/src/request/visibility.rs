@@ -38,7 +38,7 @@ impl Visibility {
     fn scopes_of_any_role(held: &HeldRoles) -> impl Iterator<Item = Scope> {
         held.all()
             .filter(|(rights, _)| {
-                !rights.role.is_cluster_only() || rights.permits(Action::GetInstance)
+                !rights.role.is_administrative() || rights.permits(Action::GetInstance)
             })
             .map(|(_, scope)| scope)
     }

@@ -38,6 +38,7 @@ impl AccessLookup for FakeAccessFacts {
             suspended: None,
             disabled_at: None,
             suspended_at: None,
+            instance: None,
         });
         record.map(Cow::Owned)
     }
@@ -52,6 +53,18 @@ impl AccessLookup for FakeAccessFacts {
 
     fn issuer_added_again_at(&self, _: &str) -> Option<u64> {
         None
+    }
+
+    fn issuer_changed_at(&self, _: &str) -> Option<u64> {
+        None
+    }
+
+    fn exclusive_since(&self, _: InstanceId) -> Option<u64> {
+        None
+    }
+
+    fn accepted_in(&self, _: InstanceId, _: PrincipalId) -> BTreeSet<u64> {
+        BTreeSet::new()
     }
 
     fn has_issuer(&self, _: &str) -> bool {

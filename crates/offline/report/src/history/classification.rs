@@ -84,6 +84,10 @@ fn of_command(command: CommandName, change: &Change) -> Class {
             Class::Override
         }
 
+        OnboardTeam if change.has("remove_prefixes") && !change.has("add_prefixes") => {
+            Class::Revocation
+        }
+        OnboardTeam => Class::Grant,
         OnboardPrincipal | ConfigureKey | ChangeKeys | HideObject => Class::Composite,
 
         InitializeSeal => Class::Ceremony(CeremonyKind::Init),
@@ -120,9 +124,8 @@ fn of_command(command: CommandName, change: &Change) -> Class {
         CreateKey | ImportKey | ImportVersion | RotateKey | ScheduledRotation | RotateAtLimit
         | DisableKey | EnableKey | SetVersionEnabled | SetKeyExpiry | LockKeyExport
         | SetCacheAge | SetMessageFormat | SetPublication | ActivateObject | ReinstateObject
-        | RevokeObject | SetObjectDate | SetDeletionFloor | AcknowledgeDeletions => {
-            Class::KeyChange
-        }
+        | RevokeObject | SetObjectDate | SetDeletionFloor | AcknowledgeDeletions
+        | SetRingDefaults => Class::KeyChange,
         // Names, descriptions and quotas, which give and take no protection.
         AddAlias | RemoveAlias | UpdateKey | SyncKey | CreateImportParams | TakeImportParams
         | RegisterResource | UnregisterResource | SetCertificate | SetVersionLimit

@@ -157,6 +157,7 @@ impl Policies {
         let loss = match (self.setting(place), &span.setting) {
             (None, _) if self.spans.len() >= MAX_PLACES => return change.is_unreadable.set(true),
             (Some(Setting::Policy(_)), Setting::Absent) => Some(ExceptionKind::PolicyRemoved),
+            _ if change.text("exclusive") == Some("false") => Some(ExceptionKind::PolicyWeakened),
             (Some(Setting::Policy(old)), Setting::Policy(new)) => {
                 // A fixed level keeps the verdict when later releases add actions.
                 let is_as_strict = new.includes(old, feature_levels::COMPLETE_RECORDS);
@@ -226,12 +227,21 @@ impl Setting {
 
 impl From<Setting> for PolicyState {
     fn from(setting: Setting) -> Self {
-        let ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _, groups } =
-            match setting {
-                Setting::Unknown => return Self::Unknown,
-                Setting::Absent => return Self::None,
-                Setting::Policy(policy) => policy,
-            };
+        // Only the policy of a key has a grant.
+        let ApprovalPolicy {
+            covered,
+            quorum,
+            role,
+            life_ms,
+            signing,
+            set_at: _,
+            groups,
+            sign_grant: _,
+        } = match setting {
+            Setting::Unknown => return Self::Unknown,
+            Setting::Absent => return Self::None,
+            Setting::Policy(policy) => policy,
+        };
 
         let covers = match covered {
             CoveredActions::Preset(preset) => preset.to_string(),

@@ -116,6 +116,14 @@ pub fn principal_name(name: &str) -> Result<(), NameError> {
     if fits { Ok(()) } else { Err(NameError::PrincipalName) }
 }
 
+/// Checks the name of a principal, or `INSTANCE/NAME` of a service.
+pub fn full_principal_name(name: &str) -> Result<(), NameError> {
+    match name.split_once('/') {
+        Some((instance, name)) => group_name(instance).and(principal_name(name)),
+        None => principal_name(name),
+    }
+}
+
 /// Checks the name of a custodian. Lists of names are separated by semicolons, because a name may contain a comma.
 pub fn custodian_name(name: &str) -> Result<(), NameError> {
     // Joiners and variation selectors only modify other characters.

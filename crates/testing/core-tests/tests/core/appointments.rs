@@ -14,7 +14,7 @@ use conclave_testkit::signing;
 use conclave_testkit::ssh_signer::SshSigner;
 
 /// Appoints alice and bob for the cluster's policy.
-fn replacing(names: &[&str]) -> Appointment {
+pub fn replacing(names: &[&str]) -> Appointment {
     let appointee = |name: &str| Appointee {
         name: name.into(),
         token_hash: token_of(name).hash,
@@ -39,13 +39,13 @@ pub fn prove(script: &mut ScriptedCluster, index: u8, intent: CustodianIntent) -
 }
 
 /// Lets a threshold of custodians sign, which starts the delay.
-fn start(script: &mut ScriptedCluster, appointment: &Appointment) -> CommandResult {
+pub fn start(script: &mut ScriptedCluster, appointment: &Appointment) -> CommandResult {
     prove(script, 1, CustodianIntent::Appoint(Box::new(appointment.clone())))?;
     prove(script, 2, CustodianIntent::Recover(appointment.id()))?;
     prove(script, 3, CustodianIntent::Recover(appointment.id()))
 }
 
-fn finish(script: &mut ScriptedCluster, appointment: &Appointment) {
+pub fn finish(script: &mut ScriptedCluster, appointment: &Appointment) {
     let completion = Command::CompleteRecovery(CompleteRecovery { recovery: appointment.id() });
     script.wait_ms(DAY);
     assert_eq!(script.cluster().send(completion.clone()), Err(Refusal::NotDue));

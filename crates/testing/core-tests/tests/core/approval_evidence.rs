@@ -177,6 +177,7 @@ fn a_recorded_policy_can_be_read_back() {
             signing: SigningRule::AnyKey,
             set_at: None,
             groups: Some(["payments".into(), "security".into()].into()),
+            sign_grant: None,
         };
         assert_eq!(policy_fact::parse(&policy_fact::format(Some(&policy))), Some(Some(policy)));
     }

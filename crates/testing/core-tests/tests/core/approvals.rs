@@ -54,7 +54,12 @@ pub fn among(role: Role, action: Action) -> ApprovalPolicy {
 }
 
 pub fn set_policy(scope: Scope, policy: Option<ApprovalPolicy>) -> Command {
-    Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys: None })
+    Command::SetApprovalPolicy(SetApprovalPolicy {
+        scope,
+        policy,
+        existing_keys: None,
+        exclusive: None,
+    })
 }
 
 pub fn approve(approval: ApprovalId) -> Command {

@@ -516,9 +516,10 @@ fn every_change_of_state_raises_an_event() {
         ]
     );
     let numbers: Vec<_> = s.events().iter().map(|event| event.seq).collect();
-    assert_eq!(numbers, (0..10).collect::<Vec<_>>());
+    assert_eq!(numbers, (0..14).collect::<Vec<_>>());
     assert_eq!(s.events()[0].kind, EventKind::Unsealed);
-    assert!(s.events()[1..].iter().all(|event| event.instance == Some(instance_id("shop"))));
+    assert!(s.events()[1..5].iter().all(|it| matches!(it.kind, EventKind::AccessChanged { .. })));
+    assert!(s.events()[5..].iter().all(|event| event.instance == Some(instance_id("shop"))));
 }
 
 #[test]
@@ -527,5 +528,5 @@ fn the_oldest_events_fall_out() {
     crate::core::idempotency::pretend(&mut s, |machine| machine.next_event = limits::EVENTS);
     s.admin().disable("orders").unwrap();
     let numbers: Vec<_> = s.events().iter().map(|event| event.seq).collect();
-    assert_eq!(numbers, [1, limits::EVENTS], "event 0 has fallen out");
+    assert_eq!(numbers, [1, 2, 3, 4, 5, limits::EVENTS], "event 0 has fallen out");
 }

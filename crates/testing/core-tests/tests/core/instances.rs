@@ -591,7 +591,8 @@ fn a_binding_needs_an_existing_scope_that_suits_its_role() {
     for scope in [Scope::Instance(shop), Scope::Ring(shop, shop.default_ring()), Scope::Key(key)] {
         for role in Role::ALL {
             let answer = s.admin().send(bind(grant_in(scope, role, "bob"), None));
-            let only = matches!(role, Role::Operator | Role::Administrator);
+            let only = role == Role::Operator
+                || (role == Role::Administrator && scope != Scope::Instance(shop));
             assert_eq!(answer.err(), only.then_some(Refusal::RoleScope { role }), "{scope:?}");
         }
     }

@@ -107,6 +107,7 @@ fn one_option_covers_the_existing_keys_of_an_instance() {
         scope: home_scope(),
         policy: Some(wanted.clone()),
         existing_keys: Some(true),
+        exclusive: None,
     };
     let id = waits(script.admin().send(Command::SetApprovalPolicy(set)));
     script.by("mary").send(approve(id)).unwrap();

@@ -84,6 +84,7 @@ mod segments;
 mod sessions;
 pub mod setup_plan;
 mod shared_logins;
+pub mod teams;
 mod tenant_limits;
 mod test_log;
 mod test_state_machine;

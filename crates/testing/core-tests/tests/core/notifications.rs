@@ -37,6 +37,7 @@ fn subscribe(name: &str, topics: &[Topic]) -> Command {
         name: name.into(),
         to: NotificationDestination::Mail("keys@shop.example".into()),
         topics: topics.iter().copied().collect(),
+        instance: None,
     })
 }
 
@@ -79,13 +80,19 @@ fn everybody_with_a_permission_on_a_key_is_told_of_its_state() {
         "Writer",
     ];
     assert_eq!(told(&script, &newest(&script)), expected);
-    assert_eq!(newest(&script).by, Some(principal_id("admin")));
+    let created = newest(&script);
+    assert_eq!(created.by, Some(principal_id("admin")));
 
     script.admin().send(disable_principal("Reader")).unwrap();
     script.admin().send(mail("Writer", None)).unwrap();
     script.admin().send(unbind(grant(Role::Manager, "Manager"))).unwrap();
     expected.retain(|name| !["Reader", "Writer", "Manager"].contains(name));
-    assert_eq!(told(&script, &newest(&script)), expected);
+    assert_eq!(told(&script, &created), expected);
+    assert_eq!(
+        told(&script, &newest(&script)),
+        ["Administrator", "Auditor", "KeyAdmin"],
+        "they list access"
+    );
 
     // The recipients for a purged key are determined by the scope that contained it.
     script.admin().force_delete("orders").unwrap();
@@ -244,7 +251,8 @@ fn a_delivery_cursor_only_advances_and_is_removed_with_its_recipient() {
         let told = vec![(id, DeliveryRecord::from(next))];
         script.cluster().send(Command::NoteDeliveries(NoteDeliveries { told })).unwrap();
     };
-    let begin = place(&script).unwrap();
+    let begin = script.machine.counters().next_event - 1;
+    note(&mut script, begin);
     for name in 0..6 {
         script.admin().create_key(&name.to_string()).unwrap();
     }

@@ -163,7 +163,7 @@ fn apply_asks_for_the_action_of_the_command() {
         table.push_str(&format!("{}{what}\n", command.name()));
         for (bound, scope) in scopes() {
             let (mut may, mut blind) = (Vec::new(), Vec::new());
-            let roles = Role::ALL.into_iter().filter(|role| is_bound(*role, scope));
+            let roles = Role::ALL.into_iter().filter(|role| role.fits(scope));
             for role in roles.clone() {
                 let mut script = shop.clone();
                 script.admin().send(bind(grant_in(scope, role, "caller"), None)).unwrap();
@@ -193,10 +193,6 @@ fn apply_asks_for_the_action_of_the_command() {
         }
     }
     insta::assert_snapshot!("commands_by_role", table);
-}
-
-fn is_bound(role: Role, scope: Scope) -> bool {
-    scope == Scope::Cluster || !role.is_cluster_only()
 }
 
 type CommandSetupFn = fn(&mut ScriptedCluster);
@@ -291,6 +287,12 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
             script.admin().send(create_ring("shop", "unused")).unwrap();
         }),
         ("", create_principal("new"), nothing),
+        (", a service", create_principal("shop/new"), nothing),
+        (", of a service", create_token("shop/app", "t", DAY), |script| {
+            script.admin().send(create_principal("shop/app")).unwrap();
+        }),
+        ("", crate::core::teams::onboarding("shop", &[]), nothing),
+        ("", crate::core::teams::set_defaults("shop", crate::core::teams::LOCAL_DEFAULTS), nothing),
         ("", disable_principal("somebody"), nothing),
         ("", suspend("somebody"), nothing),
         ("", resume("somebody"), nothing),

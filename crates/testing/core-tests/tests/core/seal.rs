@@ -23,7 +23,7 @@ fn init_writes_the_seal_and_the_first_credential() {
     assert!(!seal.confirmed);
     assert_eq!((seal.epoch, seal.generation, seal.threshold, seal.shares()), (1, 1, 3, 5));
     assert_eq!(seal.last_proven_ms, [None; 5]);
-    assert_eq!(script.machine.view.principal_named("admin"), Some(principal_id("admin")));
+    assert_eq!(script.machine.state().principal_named("admin"), Some(principal_id("admin")));
     assert_eq!(roles_of(&script, "admin"), [Role::Manager, Role::Administrator]);
 }
 
@@ -43,7 +43,7 @@ fn before_confirmation_init_runs_again_and_replaces_everything() {
     let seal = script.seal();
     assert_eq!((seal.epoch, seal.generation), (2, 2));
     assert_eq!(seal.ceremony, None);
-    assert_eq!(script.machine.view.principal_named("admin"), Some(principal_id("admin-2")));
+    assert_eq!(script.machine.state().principal_named("admin"), Some(principal_id("admin-2")));
     assert_eq!(script.admin().create_key("k"), Err(Refusal::CredentialInvalid));
     assert_eq!(roles_of(&script, "admin"), []);
     assert_eq!(roles_of(&script, "admin-2"), [Role::Manager, Role::Administrator]);

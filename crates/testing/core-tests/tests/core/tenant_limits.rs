@@ -201,7 +201,7 @@ fn recipient(owner: &str, name: &str) -> RecipientId {
 fn subscribe(script: &mut ScriptedCluster, owner: &str, name: &str) -> CommandResult {
     let (id, to) =
         (recipient(owner, name), NotificationDestination::Mail("keys@shop.example".into()));
-    let command = AddSubscription { id, name: name.into(), to, topics: [].into() };
+    let command = AddSubscription { id, name: name.into(), to, topics: [].into(), instance: None };
     script.by(owner).send(Command::AddSubscription(command))
 }
 

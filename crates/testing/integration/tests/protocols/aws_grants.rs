@@ -640,3 +640,22 @@ async fn the_native_api_cannot_delegate_granting_either() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_arn_of_a_service_does_not_name_the_cluster_s_principal_of_that_name() {
+    let node = Node::new().await;
+    let key = node.admin.key("orders").await;
+    let admin = User::of(&node, "admin").await;
+    let (namesake, service) =
+        (User::new(&node, "app").await, User::new(&node, "default/app").await);
+
+    let grantee = admin.in_account("user/default+app");
+    admin
+        .ok(
+            "CreateGrant",
+            json!({"KeyId": key, "GranteePrincipal": grantee, "Operations": ["Encrypt"]}),
+        )
+        .await;
+    assert!(service.encrypts(&key, json!({})).await);
+    assert!(!namesake.encrypts(&key, json!({})).await);
+}

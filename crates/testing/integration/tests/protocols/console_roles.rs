@@ -47,7 +47,7 @@ async fn a_page_that_the_console_does_not_offer_is_refused_and_audited() {
         ("/keys?instance=default", 404),
         ("/policies/edit?scope=instance:default", 404),
         (&format!("/policies/edit?scope=key:{key}"), 404),
-        ("/access", 403),
+        ("/access/principal?principal=admin", 403),
         ("/audit?key=orders", 403),
         ("/audit/records.csv", 403),
         ("/audit/report.html", 403),
@@ -247,4 +247,36 @@ async fn an_auditor_downloads_the_report_and_a_failure_is_no_download() {
             auditor.get(&format!("/audit/report.html?{query}")).await.is(status).has(problem);
         assert!(!refused.0.headers().contains_key("content-disposition"));
     }
+}
+
+#[tokio::test]
+async fn the_policy_form_keeps_a_grant_of_several_signatures() {
+    let node = node().await;
+    node.admin.colleague("mary", "Manager").await;
+    let key = node.admin.key_of("ed25519").await.unwrap();
+    let scope = format!("key:{key}");
+    let policy = v1::SetApprovalPolicyRequest {
+        scope: scope.clone(),
+        actions: vec!["Sign".into()],
+        grant_uses: 3,
+        grant_for_s: 60,
+        ..Default::default()
+    };
+    node.admin.set_approval_policy(policy).await.unwrap();
+
+    let admin = Browser::signed_in(&node, &node.admin).await;
+    admin.get(&format!("/policies/edit?scope={scope}")).await.has("up to 3 signatures");
+    let fields = [
+        ("do", "set"),
+        ("scope", &scope),
+        ("name", "ed25519"),
+        ("action-Sign", "yes"),
+        ("approvers", "2"),
+        ("life", "1d"),
+    ];
+    admin.submit("/policies/edit", &fields).await.is(303);
+
+    let requests = node.admin.list_approvals(v1::ListApprovalsRequest::default()).await.unwrap();
+    let description = &requests.approvals[0].description;
+    assert!(description.contains("up to 3 signatures"), "{description}");
 }

@@ -79,10 +79,14 @@ impl World {
     }
 
     fn jwt(&self, ttl_s: u64) -> String {
+        self.jwt_of("app", ttl_s)
+    }
+
+    fn jwt_of(&self, subject: &str, ttl_s: u64) -> String {
         let exp = self.node.cluster.clock.wall_ms() / 1_000 + ttl_s;
         let parts = [
             json!({"alg": "EdDSA"}),
-            json!({"iss": ISSUER, "sub": "app", "aud": "conclave", "exp": exp}),
+            json!({"iss": ISSUER, "sub": subject, "aud": "conclave", "exp": exp}),
         ];
         let signed = parts.map(|it| BASE64URL_NOPAD.encode(it.to_string().as_bytes())).join(".");
         format!(
@@ -575,4 +579,35 @@ async fn no_login_is_made_during_an_unconfirmed_clock_jump() {
     assert_eq!(reason(&refused), "TOO_EARLY");
     jump(0);
     world.app.log_in(v1::LogInRequest::default()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_service_logs_in_under_its_full_or_its_short_name() {
+    let world = World::new().await;
+    let admin = &world.node.admin;
+    let prefixes = vec!["k8s:shop:".to_owned()];
+    let team = v1::OnboardTeamRequest {
+        instance: "default".into(),
+        add_login_prefixes: prefixes,
+        ..Default::default()
+    };
+    admin.onboard_team(team).await.unwrap();
+    let (name, jwt_subject) = ("default/web".to_owned(), "k8s:shop:web".to_owned());
+    admin
+        .onboard_principal(v1::OnboardPrincipalRequest { name, jwt_subject, ..Default::default() })
+        .await
+        .unwrap();
+    admin.bind_in("instance:default", "Reader", "default/web").await.unwrap();
+
+    let jwt = world.jwt_of("shop:web", HOUR_S);
+    for (role, status) in [("default+web", 200), ("default/web", 200), ("other+web", 403)] {
+        let arn = format!("arn:aws:iam::default:role/{role}");
+        let reply = world.sts("/kms/", &[("RoleArn", &arn), ("WebIdentityToken", &jwt)]).await;
+        reply.is(status).has("/default+web");
+    }
+
+    let secret = admin.token("default/web", HOUR_S).await.unwrap().secret;
+    for role in ["default/web", "web"] {
+        world.auth("", "approle/login", json!({"role_id": role, "secret_id": secret})).await;
+    }
 }

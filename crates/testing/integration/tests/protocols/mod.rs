@@ -36,5 +36,6 @@ mod retried_errors;
 mod role_suggestions;
 mod router;
 mod silent_clients;
+mod team_secrecy;
 mod transit;
 pub mod wrapping;

@@ -15,7 +15,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("raft", &["core", "formats", "storage", "proto"]),
     ("service", &["core", "crypto", "formats", "proto"]),
     // The test fixture of api sends requests through front.
-    ("api", &["core", "crypto", "formats", "front", "key-file", "proto", "service"]),
+    ("api", &["core", "crypto", "formats", "front", "key-file", "proto", "report", "service"]),
     // A front end sees only the public API, so it cannot permit more than the API does. From core it takes the
     // values that in-process calls carry.
     ("front", &["core", "crypto", "formats", "proto"]),

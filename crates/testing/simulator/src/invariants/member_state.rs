@@ -166,8 +166,8 @@ pub(super) fn is_timer(record: &AuditRecord) -> bool {
 /// Whether an audit record represents a change to its key. A blocked timer counts too, because it cancels the deletion.
 pub(super) fn is_effect(record: &AuditRecord) -> bool {
     // A reservation changes only the counter of a version, and `SyncKey` only repeats a notification.
-    // The parts of `ConfigureKey` have records of their own.
-    !["ReserveUses", "SyncKey", "ConfigureKey"].contains(&record.action.as_str())
+    // The parts of `ConfigureKey` have records of their own. A use changes only its approval request.
+    !["ReserveUses", "SyncKey", "ConfigureKey", "UseKey"].contains(&record.action.as_str())
         && (record.refused.is_none() || is_timer(record))
 }
 

@@ -413,6 +413,7 @@ impl Site {
             name: "team".to_owned(),
             to: Some(v1::add_subscription_request::To::Email("team@example.org".to_owned())),
             events: Vec::new(),
+            instance: Default::default(),
         };
         answer(self.client(MANAGERS[0]).add_subscription(1, subscription).await)?;
         let request =

@@ -6,7 +6,7 @@ use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput, change_json};
-use crate::io::value_formats::{parse_seconds, seconds_text, text_json};
+use crate::io::value_formats::{counted, parse_seconds, seconds_text, text_json};
 use crate::io::{pagination, table};
 use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
@@ -94,6 +94,17 @@ pub struct SetArgs {
     /// --accept uncovered-keys
     #[arg(long)]
     existing_keys: bool,
+    /// For a key's policy on Sign: let one approval permit this many signatures of any messages, for tools that sign a
+    /// nonce or the time. The number can only fall afterwards
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    grant_uses: Option<u32>,
+    /// Time after the last approval in which those signatures must be made, at most 1h
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
+    grant_for: Option<u64>,
+    /// For an instance: until the team accepts them, no cluster-wide role votes under this policy, and newer cluster-wide roles
+    /// and credentials from outside use no key
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    exclusive: Option<bool>,
     /// Reset the settings of an existing policy that you omit, which otherwise stay
     #[arg(long)]
     replace: bool,
@@ -182,6 +193,9 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         replace: args.replace,
         unsigned: args.unsigned,
         groups: args.groups,
+        grant_uses: args.grant_uses.unwrap_or_default(),
+        grant_for_s: args.grant_for.unwrap_or_default(),
+        exclusive: args.exclusive,
     };
     let answer = client.set_approval_policy(request).await;
     let answer = answer.map_err(|mut error| match (args.security_keys, is_signed) {
@@ -263,6 +277,8 @@ fn policy_json(policy: &v1::ApprovalPolicy) -> Value {
         "signed": policy.signed,
         "security_keys": policy.security_keys,
         "groups": policy.groups,
+        "grant": (policy.grant_uses > 0).then(|| json!({"uses": policy.grant_uses, "for_s": policy.grant_for_s})),
+        "exclusive": policy.exclusive,
     })
 }
 
@@ -276,6 +292,14 @@ fn list_text(policies: &[v1::ApprovalPolicy]) -> String {
             policy.security_keys.then(|| "security keys".to_owned()),
             (!policy.groups.is_empty())
                 .then(|| format!("one each from {}", policy.groups.join(" and "))),
+            policy.exclusive.then(|| "exclusive".to_owned()),
+            (policy.grant_uses > 0).then(|| {
+                format!(
+                    "grants {} in {}",
+                    counted(policy.grant_uses.into(), "signature"),
+                    seconds_text(policy.grant_for_s)
+                )
+            }),
             (missing > 0).then(|| format!("approvers missing: {missing}")),
         ];
         [
@@ -309,7 +333,8 @@ mod tests {
         assert_eq!(
             policy_json(&policy),
             json!({"scope": "instance:shop", "preset": "dual-delete", "operations": [],
-                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false, "security_keys": false, "groups": []})
+                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false, "security_keys": false, "groups": [],
+                "grant": null, "exclusive": false})
         );
         assert_eq!(
             list_text(&[policy]),

@@ -38,8 +38,8 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
     let call = v1::CreateGrantRequest {
         allowance: Some(allowance(request, &named, KeyTraits::of(&key)?)?),
         retiring_principal: principal(request, "RetiringPrincipal")?
-            .map_or("", AwsPrincipal::name)
-            .to_owned(),
+            .map(AwsPrincipal::name)
+            .unwrap_or_default(),
         grantee_may_retire: named.iter().any(|it| it == "RetireGrant"),
         name: short_text(input, "Name", ":/_-")?.unwrap_or_default().to_owned(),
         text: Value::Object(given.collect()).to_string(),
@@ -65,14 +65,14 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
         return Ok(page("Grants", &[], None));
     }
     let (id, grantee) =
-        (id.unwrap_or_default().to_owned(), grantee.map_or("", AwsPrincipal::name).to_owned());
+        (id.unwrap_or_default().to_owned(), grantee.map(AwsPrincipal::name).unwrap_or_default());
     listing(request, v1::ListGrantsRequest { key, id, grantee, ..Default::default() }, None).await
 }
 
 pub(crate) async fn list_retirable(request: &AwsRequest) -> AwsResult {
     request.input().refuse("RetiringServicePrincipal", NO_SERVICES)?;
     let retiring = principal(request, "RetiringPrincipal")?;
-    let retirer = retiring.map_or("", AwsPrincipal::name).to_owned();
+    let retirer = retiring.map(AwsPrincipal::name).unwrap_or_default();
     listing(request, v1::ListGrantsRequest { retirer, ..Default::default() }, retiring).await
 }
 
@@ -116,7 +116,7 @@ fn allowance(request: &AwsRequest, named: &[String], key: KeyTraits) -> AwsResul
         ));
     }
     let mut allowance = v1::Allowance {
-        principal: grantee.name().to_owned(),
+        principal: grantee.name(),
         actions: actions.iter().map(ToString::to_string).collect(),
         ..Default::default()
     };

@@ -130,8 +130,8 @@ impl<'a> Statement<'a> {
         actions.retain(|action| {
             self.context.is_empty() || (key.has_context() && action.has_context())
         });
-        let allowance = |name: &str| v1::Allowance {
-            principal: name.to_owned(),
+        let allowance = |name: String| v1::Allowance {
+            principal: name.clone(),
             actions: actions.iter().map(ToString::to_string).collect(),
             context: self.context.clone(),
             exact_context: false,

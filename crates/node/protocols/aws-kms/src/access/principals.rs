@@ -10,7 +10,7 @@ use conclave_formats::names;
 pub(super) enum AwsPrincipal<'a> {
     /// The account itself, which stands for whatever its own access control permits.
     Root,
-    /// The Conclave principal with this name.
+    /// The Conclave principal with this name, as [`crate::sts::iam_name`] writes it.
     Named(&'a str),
 }
 
@@ -48,8 +48,8 @@ impl<'a> AwsPrincipal<'a> {
             )));
         }
         // Terraform retries the error `invalid` for minutes, in case the principal is new. This one can never exist.
-        if let Self::Named(name) = principal
-            && let Err(problem) = names::principal_name(name)
+        if principal != Self::Root
+            && let Err(problem) = names::full_principal_name(&principal.name())
         {
             return Err(Failure::invalid(format!("{}: {problem}", shown(given))));
         }
@@ -73,10 +73,10 @@ impl<'a> AwsPrincipal<'a> {
     }
 
     /// The name of the Conclave principal, which is empty for the account.
-    pub(super) fn name(self) -> &'a str {
+    pub(super) fn name(self) -> String {
         match self {
-            Self::Root => "",
-            Self::Named(name) => name,
+            Self::Root => String::new(),
+            Self::Named(name) => name.replace('+', "/"),
         }
     }
 }

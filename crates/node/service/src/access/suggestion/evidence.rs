@@ -155,7 +155,8 @@ impl UsedBinding {
 
     /// Whether the records could show the binding to be unused.
     pub(super) fn is_measurable(&self) -> bool {
-        !self.record.grant.role.is_cluster_only() && self.record.rights().actions().any(is_recorded)
+        !self.record.grant.role.is_administrative()
+            && self.record.rights().actions().any(is_recorded)
     }
 
     pub(super) fn is_used(&self) -> bool {

@@ -46,7 +46,7 @@ impl KeptBecause {
             Some(Self::Group)
         } else if record.grant.source.is_some() {
             Some(Self::Source)
-        } else if role.is_cluster_only() {
+        } else if role.is_administrative() {
             Some(Self::Administration)
         } else if !binding.is_measurable() {
             Some(Self::OnlyReads)

@@ -27,7 +27,7 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         PurgeKey | DeleteInstance => &[Action::PurgeKey],
         AddAlias | RemoveAlias => &[Action::ManageAliases],
         SetKeyPolicy | SetKeyExpiry | LockKeyExport | SetVersionLimit | SetCacheAge
-        | SetMessageFormat | SetPublication => &[Action::SetKeyPolicy],
+        | SetMessageFormat | SetPublication | SetRingDefaults => &[Action::SetKeyPolicy],
         ConfigureKey => {
             &[Action::UpdateKey, Action::SetKeyPolicy, Action::DeleteKey, Action::SetApprovalPolicy]
         }

@@ -11,7 +11,7 @@ use conclave_core::machine::consequences::{Consequence, Consequences};
 use conclave_core::machine::outcome::IssuerProblem;
 use conclave_core::machine::outcome::{
     CeremonyProblem, KeyKindProblem, ObjectKind, PreconditionProblem, Refusal, RestrictionProblem,
-    TransitProblem, VersionToggleRefusal, join_with_or,
+    TeamProblem, TransitProblem, VersionToggleRefusal, join_with_or,
 };
 use conclave_formats::advice;
 use conclave_formats::advice::{Advice, Remedy};
@@ -63,7 +63,9 @@ pub(crate) fn after(refusal: &Refusal) -> Advice {
         Refusal::GrantsLocked => return advice!["cancel the deletion first: ", CancelDeletion],
         Refusal::KeyNotAdmitted => return advice!["see the rules of the instance: ", GetInstance],
         Refusal::SyncTooEarly { .. } => "retry when the hour has passed",
-        Refusal::SelfGrant => "ask another Administrator or Manager",
+        Refusal::SelfGrant => {
+            "ask another Administrator or Manager; to request a role yourself, give a reason and an end within a day"
+        }
         Refusal::GrantNotHeld { .. } => "ask an Administrator to bind the role",
         Refusal::NotInitialized => {
             return advice![
@@ -299,7 +301,9 @@ pub(crate) fn after(refusal: &Refusal) -> Advice {
         Refusal::PolicyInvalid(problem) => after_policy(*problem),
         Refusal::RotationPeriod => "choose 1 to 2560 days",
         Refusal::ExpiryInThePast => "choose a date in the future",
-        Refusal::RoleScope { .. } => "bind the role with the scope cluster",
+        Refusal::RoleScope { .. } => {
+            "bind it with the scope cluster or, for an Administrator, instance:NAME"
+        }
         Refusal::VersionDisabled { .. } => {
             return advice!["enable the version first: ", SetVersionEnabled];
         }
@@ -338,6 +342,7 @@ pub(crate) fn after(refusal: &Refusal) -> Advice {
         Refusal::Limit { .. } => "stay within the limit, or remove unused entries first",
         Refusal::NodeRemoved { .. } => "give the new node a different node ID",
         Refusal::Precondition(problem) => return after_precondition(problem),
+        Refusal::Team(problem) => return after_team(problem),
         Refusal::ErasureHeld => {
             return advice!["have an Administrator confirm the recovery: ", ConfirmRestore];
         }
@@ -390,7 +395,7 @@ pub(crate) fn for_other_protocols(kind: CommandKind, missing: Consequences) -> A
 fn after_denial(action: Action) -> Advice {
     // Suggest the least privileged role that permits the action.
     let Some(role) = action.suggested_role() else { return Advice::default() };
-    if role.is_cluster_only() {
+    if role.is_administrative() {
         return ask_holder(role);
     }
     advice![
@@ -400,7 +405,7 @@ fn after_denial(action: Action) -> Advice {
     ]
 }
 
-/// The advice if only a role for the whole cluster permits the action. One call is no reason to get such a role.
+/// The advice if only an administrative role permits the action. One call is no reason to get such a role.
 pub(crate) fn ask_holder(role: Role) -> Advice {
     format!("ask {} to do this, or use credentials with that role", with_article(role)).into()
 }
@@ -413,6 +418,27 @@ pub(crate) fn ask_for(role: Role, place: &str) -> String {
 /// Names the principals who may grant `role` to the caller.
 pub(crate) fn granters(role: Role) -> String {
     format!("{} other than yourself", join_with_or(role.granted_by().map(with_article)))
+}
+
+fn after_team(problem: &TeamProblem) -> Advice {
+    Advice::from(match problem {
+        TeamProblem::OutsideInstance => {
+            "stay within the service's instance, or ask a central Administrator for a principal of the cluster"
+        }
+        TeamProblem::ForeignLogin => {
+            return advice![
+                "a central Administrator adds people, KMIP clients and login prefixes; see your prefixes: ",
+                GetInstance
+            ];
+        }
+        TeamProblem::PrefixTaken(_) => {
+            "choose a prefix that neither contains nor lies within that one"
+        }
+        TeamProblem::HasServices => "keep the name, or create another instance",
+        TeamProblem::NotAccepted(_) => {
+            return advice!["ask the instance's approvers to accept it: ", AcceptApprovers];
+        }
+    })
 }
 
 fn after_precondition(problem: &PreconditionProblem) -> Advice {

@@ -119,6 +119,14 @@ pub(super) fn find(
         auditor.filter(|end| found.iter().all(|entry| entry.deadline.subject != end.subject));
     found.extend(auditor.map(|end| end.entry(DeadlineKind::Credential)));
 
+    // A team renews the credentials of its services.
+    for CalendarEntry { deadline, .. } in &mut found {
+        let owner = deadline.owner().and_then(|id| principals.all.get(&id));
+        if let Some(instance) = owner.and_then(|(owner, _)| owner.instance) {
+            deadline.scope = Scope::Instance(instance);
+        }
+    }
+
     found.extend(policies.into_iter().map(|(scope, end)| {
         let mut entry = end.entry(DeadlineKind::LastApprovers);
         entry.deadline.scope = scope;

@@ -106,6 +106,7 @@ pub fn commands() -> Vec<Command> {
             scope: Scope::Key(key),
             policy: Some(approval_policy()),
             existing_keys: None,
+            exclusive: None,
         }),
         Command::Approve(Approve { approval: approval_id("a"), signature: Some(signature()) }),
         Command::RejectApproval(RejectApproval { approval: approval_id("a") }),
@@ -179,6 +180,7 @@ pub fn commands() -> Vec<Command> {
             name: text("hook"),
             to: NotificationDestination::Mail(text("keys@shop.example")),
             topics: BTreeSet::from([Topic::ExpiresSoon]),
+            instance: None,
         }),
         Command::RemoveSubscription(RemoveSubscription {
             name: text("hook"),
@@ -326,6 +328,8 @@ pub fn commands() -> Vec<Command> {
         }),
         Command::ConfigureKey(crate::core::key_configuration::routine()),
         Command::RecordDestroyedDisk(RecordDestroyedDisk { node: 4, departed_ms: 1_000 }),
+        crate::core::teams::onboarding("shop", &["tina"]),
+        crate::core::teams::set_defaults("shop", crate::core::teams::LOCAL_DEFAULTS),
     ]
 }
 
@@ -509,6 +513,8 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::AcknowledgeDeletions(_) => 108,
         Command::ConfigureKey(_) => 109,
         Command::RecordDestroyedDisk(_) => 110,
+        Command::OnboardTeam(_) => 111,
+        Command::SetRingDefaults(_) => 112,
     }
 }
 

@@ -11,7 +11,7 @@ use conclave_core::machine::consequences::Consequence;
 use conclave_core::machine::outcome::IssuerProblem;
 use conclave_core::machine::outcome::{
     CeremonyProblem, Effect, KeyKindProblem, LimitKind, ObjectKind, Outcome, PreconditionProblem,
-    ReadmissionRefusal, Refusal, VersionToggleRefusal,
+    ReadmissionRefusal, Refusal, TeamProblem, VersionToggleRefusal,
 };
 use std::collections::BTreeSet;
 
@@ -183,6 +183,7 @@ pub fn refusals() -> Vec<Refusal> {
         Refusal::NameTaken { holder: key_id("disk") },
         Refusal::NodeRemoved { node_id: 6 },
         Refusal::Precondition(PreconditionProblem::HoldsKeys(2)),
+        Refusal::Team(TeamProblem::ForeignLogin),
         Refusal::NotReadmitted { why: ReadmissionRefusal::TooOften },
         Refusal::TimeHeld,
         Refusal::ErasureHeld,
@@ -263,11 +264,12 @@ pub fn position_of_refusal(refusal: &Refusal) -> usize {
         Refusal::NameTaken { .. } => 66,
         Refusal::NodeRemoved { .. } => 67,
         Refusal::Precondition(_) => 68,
-        Refusal::NotReadmitted { .. } => 69,
-        Refusal::TimeHeld => 70,
-        Refusal::ErasureHeld => 71,
-        Refusal::Unaccepted { .. } => 72,
-        Refusal::Superseded => 73,
+        Refusal::Team(_) => 69,
+        Refusal::NotReadmitted { .. } => 70,
+        Refusal::TimeHeld => 71,
+        Refusal::ErasureHeld => 72,
+        Refusal::Unaccepted { .. } => 73,
+        Refusal::Superseded => 74,
     }
 }
 

@@ -149,6 +149,8 @@ pub fn instance_record() -> InstanceRecord {
         sweep: Some(KeyPolicySweepCursor { after: Some(key_id("orders")), covers: true }),
         annotations: None,
         rules: None,
+        exclusive_since: None,
+        login_prefixes: None,
     }
 }
 
@@ -161,6 +163,7 @@ pub fn ring_record() -> RingRecord {
         created_by: principal_id("bob"),
         keys: 3,
         migration: None,
+        defaults: None,
     }
 }
 
@@ -259,9 +262,14 @@ pub fn subscription_record() -> SubscriptionRecord {
         id: recipient_id("hook"),
         name: "hook".into(),
         owner: principal_id("bob"),
-        to: NotificationDestination::Webhook { host: "hooks.example".into(), wrapped: material(1) },
+        to: NotificationDestination::Webhook {
+            host: "hooks.example".into(),
+            wrapped: material(1),
+            is_chat: None,
+        },
         topics: BTreeSet::from([Topic::StateChanged, Topic::ApprovalWaits]),
         created_at_ms: START_MS,
+        instance: None,
     }
 }
 
@@ -338,6 +346,7 @@ pub fn principal_record() -> PrincipalRecord {
         home_rings: Some([(instance_id("shop"), ring_id("till"))].into()),
         home_instance: Some(instance_id("shop")),
         suspended: None,
+        instance: None,
     }
 }
 
@@ -440,6 +449,7 @@ pub fn approval_record() -> ApprovalRecord {
         counts_people: None,
         rewrapped: Some(material(2)),
         accepted: None,
+        uses: None,
     }
 }
 

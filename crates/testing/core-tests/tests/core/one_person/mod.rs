@@ -1,6 +1,7 @@
-//! Searches for a way in which one person breaks the rules of `dual-control`, starting from the example cluster file.
+//! Searches for a way in which one person, or one team, breaks the rules of `dual-control`, starting from the example cluster file.
 
 mod rules;
+mod team;
 mod world;
 
 use conclave_core::access::roles::Role;

@@ -259,7 +259,12 @@ impl RandomLogGenerator {
                 let policy = self.dice.chance(80).then_some(policy);
                 let is_current = self.machine.counters().acceptances_since.is_some();
                 let existing_keys = (is_current && self.dice.chance(50)).then_some(true);
-                Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys })
+                Command::SetApprovalPolicy(SetApprovalPolicy {
+                    scope,
+                    policy,
+                    existing_keys,
+                    exclusive: None,
+                })
             }
             3 if self.machine.index > 5_000 => {
                 let scope = Scope::Instance(instance_id(&self.named(&INSTANCES)));
@@ -377,7 +382,7 @@ impl RandomLogGenerator {
                 let to = NotificationDestination::Mail(format!("{name}@shop.example"));
                 // Only the topics of feature level 8: adding more would change the log and its pinned digest.
                 let topics = [*self.dice.pick(&Topic::ALL[..12])].into();
-                Command::AddSubscription(AddSubscription { id, name, to, topics })
+                Command::AddSubscription(AddSubscription { id, name, to, topics, instance: None })
             }
             5 => Command::RemoveSubscription(RemoveSubscription { name, id }),
             6 => {

@@ -25,7 +25,7 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
         assert!(works, "{token:?}");
     }
     for principal in restored.principals(None, ALL) {
-        let later = known.principal(principal.id).unwrap();
+        let later = known.principal(principal.id).expect("a deleted service is back");
         assert!(principal.disabled >= later.disabled, "{principal:?}");
         assert!(principal.suspended >= later.suspended, "{principal:?}");
         assert!(principal.groups.is_subset(&later.groups), "{principal:?}");
@@ -67,6 +67,13 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
         assert_eq!(instance.closing.is_some(), later.closing.is_some(), "{instance:?}");
         assert_includes(restored, &instance.approvals, &later.approvals);
         assert_as_long(&instance.policy, &later.policy);
+        assert!(
+            instance.exclusive_since.is_some() >= later.exclusive_since.is_some(),
+            "{instance:?}"
+        );
+        let prefixes =
+            [instance.login_prefixes, later.login_prefixes].map(Option::unwrap_or_default);
+        assert!(prefixes[0].is_subset(&prefixes[1]), "a login prefix is back: {prefixes:?}");
     }
     for key in restored.keys(None, ALL) {
         assert_key(restored, known, &key);

@@ -209,6 +209,7 @@ impl ScriptedCluster {
             seen_index: None,
             signs: true,
             accepted: Consequences::ALL,
+            reason: None,
         }
     }
 
@@ -307,6 +308,7 @@ pub struct ScriptedCaller<'a> {
     signs: bool,
     /// Everything, unless a test is about consequences.
     accepted: Consequences,
+    reason: Option<String>,
 }
 
 impl ScriptedCaller<'_> {
@@ -328,6 +330,12 @@ impl ScriptedCaller<'_> {
         self
     }
 
+    /// Gives approvers a reason.
+    pub fn because(mut self, reason: &str) -> Self {
+        self.reason = Some(reason.to_owned());
+        self
+    }
+
     /// Leaves the signatures to the test.
     pub fn unsigned(mut self) -> Self {
         self.signs = false;
@@ -344,7 +352,7 @@ impl ScriptedCaller<'_> {
             command,
             proof: None,
             source: None,
-            reason: None,
+            reason: self.reason.clone(),
             client_request: None,
             accepted: self
                 .accepted

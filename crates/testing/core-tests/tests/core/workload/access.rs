@@ -62,16 +62,27 @@ impl Workload {
     }
 
     pub(super) fn create_principal(&mut self) -> (Caller, Command) {
+        let instance = self.open_instance();
+        let team =
+            self.state().instance(instance).filter(|_| self.has_teams() && self.rng.chance(30));
+        let prefix = team.as_ref().and_then(|it| it.login_prefixes.as_ref()?.first().cloned());
+        let prefix = prefix.unwrap_or_else(|| "conclave://test/principal/".to_owned());
+
         let command = CreatePrincipal {
             id: PrincipalId(self.fresh_id()),
-            name: self.text(),
-            certificate: self.maybe(50, |it| format!("conclave://test/principal/{}", it.text())),
+            name: team.map_or_else(String::new, |it| it.name + "/") + &self.text(),
+            certificate: self.maybe(50, |it| prefix + &it.text()),
             mail: self.maybe(50, Self::address),
         };
         self.by_staff(Command::CreatePrincipal(command))
     }
 
     pub(super) fn onboard_principal(&mut self) -> (Caller, Command) {
+        let command = self.newcomer();
+        self.by_staff(Command::OnboardPrincipal(command))
+    }
+
+    pub(super) fn newcomer(&mut self) -> OnboardPrincipal {
         let principal = match self.guest().filter(|_| self.flip()) {
             Some(guest) => Newcomer::Existing(guest.id),
             None => Newcomer::New { name: self.text(), mail: self.maybe(50, Self::address) },
@@ -81,7 +92,7 @@ impl Workload {
         let scope = home.is_none().then_some(Scope::Instance(instance));
         let role = *self.rng.pick(&[Role::Reader, Role::Writer, Role::Manager]);
 
-        let command = OnboardPrincipal {
+        OnboardPrincipal {
             seed: self.fresh_id(),
             principal,
             credentials: Vec::from_iter(self.maybe(50, |workload| {
@@ -96,8 +107,7 @@ impl Workload {
             home,
             roles: vec![NewRole { role, scope, restriction: None }],
             pin: None,
-        };
-        self.by_staff(Command::OnboardPrincipal(command))
+        }
     }
 
     pub(super) fn disable_principal(&mut self) -> (Caller, Command) {
@@ -207,7 +217,7 @@ impl Workload {
             .into_iter()
             .filter(|role| !role.is_narrow() || self.level() >= LEVEL_OF_0_2_0);
         let role = *self.rng.pick(&known.collect::<Vec<_>>());
-        let key = self.key_for(KeyAction::Read).filter(|_| !role.is_cluster_only());
+        let key = self.key_for(KeyAction::Read).filter(|_| !role.is_administrative());
         let scope = key.map_or(Scope::Cluster, |key| {
             let ring = Scope::Ring(key.instance, key.ring);
             *self.rng.pick(&[Scope::Instance(key.instance), ring, ring, Scope::Key(key.id)])
@@ -316,11 +326,13 @@ impl Workload {
             false => NotificationDestination::Webhook {
                 host: "hooks.example".to_owned(),
                 wrapped: self.material(),
+                is_chat: (self.has_teams() && self.flip()).then_some(true),
             },
         };
         let topics = self.maybe(50, |it| *it.rng.pick(&Topic::ALL)).into_iter().collect();
         let (id, name) = (RecipientId(self.fresh_id()), self.text());
-        self.by_staff(Command::AddSubscription(AddSubscription { id, name, to, topics }))
+        let instance = (self.has_teams() && self.flip()).then(|| self.open_instance());
+        self.by_staff(Command::AddSubscription(AddSubscription { id, name, to, topics, instance }))
     }
 
     pub(super) fn remove_subscription(&mut self) -> (Caller, Command) {

@@ -5,7 +5,7 @@ use crate::core::approvals::sign;
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::approvals::policy::{
-    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions, SignGrant,
 };
 use conclave_core::approvals::roster::ApproverRoster;
 use conclave_core::approvals::signing::SigningRule;
@@ -47,12 +47,19 @@ impl Workload {
             _ => (Scope::Cluster, None),
         };
         let level = self.level();
-        let policy = self.approval_policy();
+        let mut policy = self.approval_policy();
+        if self.has_teams() && matches!(scope, Scope::Key(_)) && policy.covers(Action::Sign) {
+            policy.sign_grant =
+                self.maybe(50, |it| SignGrant { uses: 1 + it.rng.below(3) as u32, life_ms: HOUR });
+        }
         // A key's policy can only become stricter.
         let policy = present.map_or(policy.clone(), |present| present.with(&policy, level));
         let is_removed = !matches!(scope, Scope::Key(_)) && self.flip();
         let existing_keys = matches!(scope, Scope::Instance(_)) && self.rng.chance(30);
+        let may_exclude = matches!(scope, Scope::Instance(_)) && self.has_teams();
+        let exclusive = self.maybe(20, Self::flip).filter(|_| may_exclude);
         self.by_staff(Command::SetApprovalPolicy(SetApprovalPolicy {
+            exclusive,
             scope,
             policy: (!is_removed).then_some(policy),
             existing_keys: (existing_keys && !is_removed).then_some(true),
@@ -79,6 +86,7 @@ impl Workload {
             signing: SigningRule::from_flags(self.rng.chance(30), false),
             set_at: None,
             groups: None,
+            sign_grant: None,
         }
     }
 

@@ -2,8 +2,9 @@
 
 use super::*;
 use conclave_core::ids::{ImportId, InstanceId, RingId};
-use conclave_core::instances::model::InstanceRecord;
+use conclave_core::instances::model::{InstanceRecord, KeyDefaults};
 use conclave_core::instances::rules::{InstanceRules, KeyAdmission};
+use conclave_core::keys::client_cache::MessageFormat;
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_formats::names::DISABLE_UPSERT;
 
@@ -133,6 +134,33 @@ impl Workload {
     pub(super) fn create_ring(&mut self) -> (Caller, Command) {
         let (id, instance, name) = (RingId(self.fresh_id()), self.open_instance(), self.text());
         self.by_staff(Command::CreateRing(CreateRing { id, instance, name }))
+    }
+
+    pub(super) fn set_ring_defaults(&mut self) -> (Caller, Command) {
+        let instance = self.open_instance();
+        let defaults = KeyDefaults {
+            algorithm: self.maybe(30, |it| *it.rng.pick(&Algorithm::ALL)),
+            rotate_every_ms: self.maybe(40, Self::period),
+            max_cache_age_s: self.maybe(40, |it| *it.rng.pick(&[60, 300])),
+            message_format: self.maybe(20, |_| MessageFormat::Derived),
+        };
+        let command = SetRingDefaults { instance, ring: self.ring_in(instance), defaults };
+        self.by_staff(Command::SetRingDefaults(command))
+    }
+
+    pub(super) fn onboard_team(&mut self) -> (Caller, Command) {
+        let instance = self.open_instance();
+        let present = self.state().instance(instance).and_then(|it| it.login_prefixes);
+        let command = OnboardTeam {
+            instance,
+            people: Vec::from_iter(self.maybe(50, Self::newcomer)),
+            add_prefixes: self
+                .maybe(70, |it| format!("conclave://test/principal/{}-", it.text()))
+                .into_iter()
+                .collect(),
+            remove_prefixes: present.into_iter().flatten().filter(|_| self.flip()).collect(),
+        };
+        self.by_staff(Command::OnboardTeam(command))
     }
 
     pub(super) fn delete_ring(&mut self) -> (Caller, Command) {

@@ -81,6 +81,7 @@ impl Workload {
                 .maybe(30, Self::wrapped_import)
                 .filter(|_| imported && !awaits_import),
             in_home_ring: self.maybe(30, |_| true).filter(|_| ring == instance.default_ring()),
+            has_ring_algorithm: self.maybe(2, |_| true).filter(|_| self.has_teams()),
             max_versions: self
                 .maybe(10, |it| *it.rng.pick(&[3, 500]))
                 .filter(|_| self.level() >= conclave_core::feature_levels::VERSION_LIMITS),

@@ -222,6 +222,10 @@ impl Workload {
         self.state().machine().feature_level()
     }
 
+    fn has_teams(&self) -> bool {
+        self.level() >= conclave_core::feature_levels::SAFE_DEFAULTS
+    }
+
     fn generation(&self) -> u32 {
         self.cluster.seal().wrapping_generation()
     }

@@ -42,6 +42,25 @@ fn a_weaker_policy_is_flagged_and_a_stricter_one_is_not() {
 }
 
 #[test]
+fn the_end_of_an_exclusive_policy_is_flagged() {
+    let mut script = company();
+    for name in ["admin", "mary", "max"] {
+        let by = if name == "admin" { "mary" } else { "admin" };
+        script.by(by).send(bind(grant_in(home_scope(), Role::Manager, name), None)).unwrap();
+    }
+    let Command::SetApprovalPolicy(set) = ask_for(home_scope(), ApprovalPreset::DualDelete) else {
+        unreachable!()
+    };
+    let exclusive =
+        |is| Command::SetApprovalPolicy(SetApprovalPolicy { exclusive: Some(is), ..set.clone() });
+
+    script.admin().send(exclusive(true)).unwrap();
+    script.wait_ms(DAY);
+    run_approved(&mut script, exclusive(false), "audit");
+    assert_eq!(History::of(&script).times(ExceptionKind::PolicyWeakened), [(DAY, DAY)]);
+}
+
+#[test]
 fn an_instance_is_unguarded_while_it_exists_without_any_policy() {
     let mut script = company();
     script.wait_ms(HOUR);

@@ -11,6 +11,7 @@ mod kmip;
 mod native;
 mod oracle;
 mod protocol;
+mod teams;
 mod transit;
 mod world;
 

@@ -341,6 +341,8 @@ async fn instances(rpc: Instances, w: Rc<World>) -> Option<Request> {
             request
         }
         CreateKeyRing => json!({"name": w.name()}),
+        SetKeyRingDefaults => json!({"ring": w.ring().await, "defaults": {
+            "algorithm": w.maybe("ed25519"), "rotateEveryS": w.maybe(30 * DAY_S), "maxCacheAgeS": w.maybe(300)}}),
         DeleteKeyRing => json!({"ring": w.ring().await, "force": w.maybe(true)}),
         SetDeletionFloor => json!({"floorS": w.pick(&[0, DAY_S])}),
         GetInstance | ListInstances | ListInstanceSummaries | ListKeyRings | GetDeletionFloor => return None,
@@ -403,6 +405,11 @@ async fn access(rpc: Access, w: Rc<World>) -> Option<Request> {
         CreatePrincipal => json!({"name": w.name(), "certSan": w.maybe(certificate()), "email": w.rarely("a@example.org")}),
         OnboardPrincipal => json!({"name": w.name(), "certSan": w.maybe(certificate()), "groups": ["staff"],
             "homeRing": w.maybe(w.ring().await), "roles": [{"role": "Reader", "scope": "cluster"}]}),
+        OnboardTeam => {
+            let roles = json!([{"role": "Administrator", "scope": format!("instance:{}", w.instance())}]);
+            json!({"instance": w.instance(), "people": [{"name": w.name(), "roles": roles}, {"name": w.name()}],
+                "addLoginPrefixes": [w.maybe(certificate() + "-")]})
+        }
         UpdatePrincipal => json!({"principal": "rita", "email": "rita@example.org"}),
         SetHomeRing => json!({"principal": w.principal().await, "ring": w.maybe(w.ring().await)}),
         GetHomeRing => return None,
@@ -481,7 +488,9 @@ async fn approvals(rpc: Approvals, w: Rc<World>) -> Option<Request> {
 
 async fn audit(rpc: Audit, _: Rc<World>) -> Option<Request> {
     match rpc {
-        Audit::ListAudit | Audit::ReadAudit | Audit::ReadReportData => None,
+        Audit::ListAudit | Audit::ReadAudit | Audit::ReadReportData | Audit::GetInstanceReport => {
+            None
+        }
     }
 }
 

@@ -129,7 +129,7 @@ impl World {
         self.act_as("admin");
     }
 
-    fn act_as(&self, name: &'static str) {
+    pub fn act_as(&self, name: &'static str) {
         self.caller.set(name);
         self.use_token(&self.tokens[name]);
         self.select(self.pick(self.instances));

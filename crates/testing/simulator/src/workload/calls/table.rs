@@ -6,7 +6,9 @@ use conclave_core::ports::BoxFuture;
 
 use super::call::Call;
 use super::client::{CallClient, Step};
-use super::generators::{access, approvals, ceremonies, crypto, instances, keys, operator, sites};
+use super::generators::{
+    access, approvals, ceremonies, crypto, instances, keys, operator, sites, teams,
+};
 
 /// How the simulator covers a call.
 #[derive(Clone, Copy)]
@@ -85,6 +87,7 @@ pub(super) fn row(call: Call) -> Row {
             generated!(access::principal)
         }
         OnboardPrincipal => generated!(access::onboarding),
+        OnboardTeam | SetKeyRingDefaults | GetInstanceReport => generated!(teams::self_service),
         AddIssuer | ListIssuers | AddCredential | RevokeCredential | RemoveIssuer => {
             generated!(access::issuer)
         }
@@ -151,7 +154,8 @@ pub(super) fn row(call: Call) -> Row {
             Row::SentBy("the clients of short-lived keys")
         }
         Random | RevokeToken => Row::SentBy("the clients of the guest tokens"),
-        ListApprovals | WithdrawApproval => Row::SentBy("the clients of keys under dual control"),
+        WithdrawApproval => generated!(teams::sign_grant),
+        ListApprovals => Row::SentBy("the clients of keys under dual control"),
         WatchKeys => Row::SentBy("the clients that cache branch keys"),
         SubmitShare | Rekey => Row::SentBy("the custodians and their administrator"),
         ApplyLedger => {

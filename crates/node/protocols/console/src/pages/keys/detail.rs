@@ -203,7 +203,7 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
 fn bindings(viewer: &Viewer, key: &v1::Key, all: Vec<v1::Binding>, now_ms: u64) -> Vec<BindingRow> {
     let mut rows = BindingRow::all(viewer, all, Some(key), now_ms);
     rows.retain(|it| {
-        !it.is_expired && !it.binding.role.parse::<Role>().is_ok_and(Role::is_cluster_only)
+        !it.is_expired && !it.binding.role.parse::<Role>().is_ok_and(Role::is_administrative)
     });
     rows
 }

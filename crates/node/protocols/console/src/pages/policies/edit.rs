@@ -217,6 +217,13 @@ pub(in crate::pages) async fn set(visit: &ConsoleRequest) -> PageResult {
     let target = PolicyTarget::confirmed(visit).await?;
     let problem = format!("Enter a number of approvers from 2 to {}.", ApprovalQuorum::MOST);
     let existing_keys = visit.ticked("existing_keys");
+    let read = v1::GetApprovalPolicyRequest { scope: target.scope.clone() };
+    let present = visit
+        .find::<rpc::GetApprovalPolicy>(read)
+        .await?
+        .and_then(|it| it.policy)
+        .unwrap_or_default();
+
     let request = v1::SetApprovalPolicyRequest {
         scope: target.scope.clone(),
         preset: visit.form("preset").to_owned(),
@@ -234,7 +241,10 @@ pub(in crate::pages) async fn set(visit: &ConsoleRequest) -> PageResult {
             .map(str::to_owned)
             .collect(),
         existing_keys,
-        // The form shows every setting.
+        // The form has every setting but these.
+        grant_uses: present.grant_uses,
+        grant_for_s: present.grant_for_s,
+        exclusive: present.exclusive.then_some(true),
         replace: true,
         ..Default::default()
     };

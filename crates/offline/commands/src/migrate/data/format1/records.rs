@@ -233,6 +233,8 @@ pub fn instance(from: &mut PostcardReader<'_>) -> PostcardResult<InstanceRecord>
         sweep: None,
         annotations: None,
         rules: None,
+        exclusive_since: None,
+        login_prefixes: None,
     })
 }
 
@@ -253,6 +255,7 @@ pub fn ring(from: &mut PostcardReader<'_>) -> PostcardResult<RingRecord> {
         created_by: PrincipalId(from.uuid()?),
         keys: from.u64()?,
         migration: None,
+        defaults: None,
     })
 }
 
@@ -274,6 +277,7 @@ pub fn principal(from: &mut PostcardReader<'_>) -> PostcardResult<PrincipalRecor
         suspended: None,
         disabled_at: None,
         suspended_at: None,
+        instance: None,
     })
 }
 

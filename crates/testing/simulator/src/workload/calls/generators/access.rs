@@ -150,7 +150,7 @@ async fn check_right(client: &mut CallClient, key: &str, action: &str, expected:
 }
 
 /// Returns the holder of the token in a response.
-fn holder(response: &Value) -> Step<Actor<'_>> {
+pub(super) fn holder(response: &Value) -> Step<Actor<'_>> {
     match string(&response["secret"]) {
         "" => Err(Interruption::Skipped("the only response with the token's secret was lost")),
         secret => Ok(Bearer(secret)),

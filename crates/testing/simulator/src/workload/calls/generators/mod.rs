@@ -12,6 +12,7 @@ pub(super) mod instances;
 pub(super) mod keys;
 pub(super) mod operator;
 pub(super) mod sites;
+pub(super) mod teams;
 
 use data_encoding::BASE64;
 use serde_json::{Value, json};
