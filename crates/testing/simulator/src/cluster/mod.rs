@@ -108,6 +108,10 @@ impl<T> Reply<T> {
     }
 }
 
+/// Marks a response for which the node's audit log must have the record of a successful operation.
+#[derive(Clone)]
+pub(crate) struct KeyUse;
+
 /// A call in progress on a node. The response is type-erased to avoid compiling a large task for every RPC.
 pub(crate) type ResponseFuture =
     Pin<Box<dyn Future<Output = Result<tonic::Response<Box<dyn Any + Send>>, Status>> + Send>>;
@@ -515,13 +519,11 @@ impl SimCluster {
         }
     }
 
-    /// Calls a node as a client would, over the simulated network and with the timeout `patience`. `is_use` marks a
-    /// data-plane operation.
+    /// Calls a node as a client would, over the simulated network and with the timeout `patience`.
     pub(crate) async fn call(
         &self,
         node: u32,
         patience: Duration,
-        is_use: bool,
         ask: Box<dyn FnOnce(Routes) -> ResponseFuture + Send>,
     ) -> Reply<Box<dyn Any + Send>> {
         let end = Instant::now() + patience;
@@ -539,7 +541,7 @@ impl SimCluster {
             answer = &mut answering => answer,
             () = sleep_until(end) => return Reply::Unknown,
         };
-        if is_use && matches!(answer, Ok(Ok(_))) {
+        if matches!(&answer, Ok(Ok(response)) if response.extensions().get::<KeyUse>().is_some()) {
             self.answered(&life);
         }
         let Some(back) = self.0.net.client_hop() else {

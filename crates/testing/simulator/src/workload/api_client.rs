@@ -15,7 +15,7 @@ use tonic::codegen::Bytes;
 use tonic::codegen::http::Uri;
 use tonic::{Request, Response, Status};
 
-use crate::cluster::{CLUSTER, Reply, ResponseFuture, SimCluster};
+use crate::cluster::{CLUSTER, KeyUse, Reply, ResponseFuture, SimCluster};
 use conclave_formats::consequence::Consequence;
 
 /// A simulated API client. Clones have the same identity.
@@ -141,15 +141,22 @@ impl SimApiClient {
         interpret: impl FnOnce(Result<Bytes, Status>) -> Result<T, Status> + Send + 'static,
     ) -> Reply<T> {
         let request = self.request(message);
+        let is_use = path.starts_with("/conclave.v1.Crypto/") || path == rpc::LogIn::PATH;
         let ask = move |routes| -> ResponseFuture {
             Box::pin(async move {
                 let response = rpc::unary_encoded(routes, Uri::default(), path, request).await;
+                // `interpret` may accept a refusal, such as a `Sign` that waits for approval. That used no key.
+                let has_used_key = is_use && response.is_ok();
                 let answer = interpret(response.map(Response::into_inner))?;
-                Ok(Response::new(Box::new(answer) as Box<dyn Any + Send>))
+
+                let mut answer = Response::new(Box::new(answer) as Box<dyn Any + Send>);
+                if has_used_key {
+                    answer.extensions_mut().insert(KeyUse);
+                }
+                Ok(answer)
             })
         };
-        let is_use = path.starts_with("/conclave.v1.Crypto/") || path == rpc::LogIn::PATH;
-        let reply = self.cluster.call(node, self.patience, is_use, Box::new(ask)).await;
+        let reply = self.cluster.call(node, self.patience, Box::new(ask)).await;
 
         match &reply {
             Reply::Answer(_) => self.cluster.count_call(path, true),

@@ -99,7 +99,7 @@ async fn open(
         })
     };
     let cluster = caller.cluster();
-    let opened = cluster.call(node, REQUEST_TIMEOUT, false, Box::new(watch)).await;
+    let opened = cluster.call(node, REQUEST_TIMEOUT, Box::new(watch)).await;
     cluster.count_call(rpc::WATCH_KEYS_PATH, matches!(opened, Reply::Answer(_)));
     opened.map(|stream| *stream.downcast().expect("the stream of this call"))
 }
