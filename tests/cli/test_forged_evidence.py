@@ -24,7 +24,7 @@ def evidence(shared_site):
     wait("the uses are durable", lambda: len([it for it in site.records() if it["action"] == "Encrypt"]) >= 6)
 
     (site.directory / "report.json").write_text(site.run("-o", "json", "audit", "report", "--out=report.html").stdout)
-    site.run("audit", "anchors", "--out=anchors.jsonl")
+    site.run("audit", "export", "--anchors", "--out=anchors.jsonl")
     site.run("audit", "export", "--out=export")
     heads = [record["hash"] for record in records(site.directory / "anchors.jsonl")]
     wait("the sink", lambda: all(head in read(site.directory / "sink.jsonl") for head in heads))

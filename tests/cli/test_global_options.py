@@ -139,6 +139,7 @@ def test_every_command_does_with_the_global_options_what_the_table_declares(site
     (site.directory / "claims.json").write_text('{"sub": "ann"}')
     (site.directory / "hook.secret").write_bytes(b"whsec_" + base64.b64encode(bytes(range(32))))
     (site.directory / "planned").mkdir()
+    (site.directory / "manifest.toml").write_text('[[key]]\nname = "from-manifest"\n')
     shutil.copy(HERE / "../fixtures/cluster.toml", site.directory / "planned")
     unchecked = read_table()
     assert set(unchecked["status"]) == {*UNUSABLE, *OTHER_COLUMNS}, "add a check for the new column"
@@ -182,6 +183,7 @@ def test_an_option_that_a_mode_would_ignore_is_refused(site):
         (f"key rotate --ring billing --request-id {uuid.uuid4()}", "--request-id"),
         ("key import --wrapped-file absent --params absent --passphrase-file absent", "--passphrase-file"),
         ("data-key orders --bytes 16 --wrapped-out wrapped --public-out public", "--public-out"),
+        (f"manifest diff absent --request-id {uuid.uuid4()}", "--request-id"),
         ("--instance shop principal create app", "--instance"),
         ("bench --dir absent --keys 2000 --warm-up 1 --token-file absent", "--warm-up"),
     ]:

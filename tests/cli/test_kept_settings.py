@@ -221,7 +221,7 @@ WALKS = [
 RENEWALS = {"token renew", "pki issue", "login"}
 READ_ONLY = """
     approval list, approval show, approval verify,
-    audit anchors, audit export, audit list, audit report, audit tail, audit verify,
+    audit export, audit list, audit report, audit tail, audit verify,
     bench, completions, copy-tls, data-key, decapsulate, decrypt, decrypt-asymmetric, encapsulate, encrypt,
     erasure list, erasure show, erasure verify, instance list, instance show, issuer list, jwt sign,
     key certificate show, key csr, key export, key history, key impact, key list, key public-key, key show, key usage,
@@ -251,7 +251,9 @@ CHANGE_ONE_THING = """
     policy remove, principal credential revoke, principal disable, principal resume, principal suspend, role unbind,
     token revoke
 """
-FOLLOW_A_FILE_OR_A_SOURCE = "dev, kms-plugin, migrate vault, server, setup bundle, setup install, unseal-helper"
+FOLLOW_A_FILE_OR_A_SOURCE = """
+    dev, kms-plugin, manifest, migrate vault, server, setup bundle, setup install, unseal-helper
+"""
 
 
 @pytest.fixture(scope="module")

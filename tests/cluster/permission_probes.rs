@@ -578,6 +578,9 @@ rules! { |client, world|
     ReadAudit => client.read_audit(v1::ReadAuditRequest::default());
     ReadReportData => client.read_report_data(v1::ReadReportDataRequest::default());
     GetInstanceReport => client.get_instance_report(v1::GetInstanceReportRequest::default());
+    ExportManifest => client.export_manifest("");
+    DiffManifest => client.diff_manifest(v1::Manifest::default());
+    ApplyManifest => client.apply_manifest(v1::ApplyManifestRequest::default());
     AddSubscription => client.add_subscription(subscription("keys"));
     ListSubscriptions => client.list_subscriptions();
     RemoveSubscription => async {

@@ -7,7 +7,7 @@ use data_encoding::BASE64;
 use serde_json::{Map, Value, json};
 
 use super::Section;
-use super::probe::Probe::{Count, In, OutOfReach, Size};
+use super::probe::Probe::{Count, In, NoRefusal, OutOfReach, Size};
 use super::table::{KEY_SET, WEBHOOK_SECRET, count, size};
 
 pub const SECTION: Section = Section {
@@ -239,6 +239,32 @@ pub const SECTION: Section = Section {
             }),
         ),
         count(
+            "Changes of one manifest",
+            state::MANIFEST_PARTS,
+            In("crates/api/src/manifests/tests.rs"),
+        ),
+        size(
+            "Changes of one manifest, encoded",
+            state::MANIFEST_BYTES,
+            In("crates/api/src/manifests/tests.rs"),
+        ),
+        size("Manifest", MAX_MANIFEST, In("tests/cli/test_manifests.py")),
+        count(
+            "Open requests for manifests per principal",
+            state::OPEN_MANIFESTS,
+            In("crates/testing/core-tests/tests/core/manifests.rs"),
+        ),
+        count(
+            "Revocations per instance that manifests remember; also key names",
+            state::MARKS_PER_INSTANCE as usize,
+            NoRefusal,
+        ),
+        count(
+            "New key pairs of one manifest",
+            state::MANIFEST_KEY_PAIRS,
+            Size(|node, n| node.call("Manifests/ApplyManifest", keys_in_manifest(n, "ed25519"))),
+        ),
+        count(
             "Signatures that one approval permits",
             *state::GRANT_USES.end() as usize,
             Size(|node, n| {
@@ -349,3 +375,9 @@ pub const SECTION: Section = Section {
         ),
     ],
 };
+
+fn keys_in_manifest(count: usize, algorithm: &str) -> serde_json::Value {
+    let key =
+        |at| json!({"name": format!("default/{algorithm}-{count}-{at}"), "algorithm": algorithm});
+    json!({"manifest": {"keys": (0..count).map(key).collect::<Vec<_>>()}})
+}

@@ -20,6 +20,7 @@ mod events;
 mod health;
 mod instances;
 mod keys;
+mod manifests;
 mod operator;
 mod public_jwks;
 pub mod reflection;

@@ -10,12 +10,13 @@ use crate::events::EventsService;
 use crate::health::HealthService;
 use crate::instances::InstancesService;
 use crate::keys::KeysService;
+use crate::manifests::ManifestsService;
 use crate::middleware::{Generated, GrpcMiddleware};
 use crate::operator::OperatorService;
 use crate::operator::membership::MembershipHandler;
 use crate::reflection::Reflection;
 use conclave_core::audit::journal::DataPlaneLog;
-use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::limits::{MAX_MANIFEST, MAX_MESSAGE};
 use conclave_proto::dispatch::{Routes, Server};
 use conclave_service::access::logins::LoginIssuer;
 use conclave_service::audit::journal_writer::DataPlaneLogWriter;
@@ -24,7 +25,7 @@ use conclave_service::node::{NodeComponents, Services};
 use std::sync::Arc;
 use tonic_health::pb::health_server::HealthServer;
 
-/// Returns all gRPC services: Keys, Crypto, Watch, Access, Instances, Approvals, Audit, Events, Operator, health (no
+/// Returns all gRPC services: Keys, Crypto, Watch, Access, Instances, Approvals, Audit, Events, Manifests, Operator, health (no
 /// credential needed), reflection (any authenticated caller) and, on a development node, Bench. Each request must
 /// carry its connection's `PeerIdentity` in its extensions.
 ///
@@ -43,6 +44,7 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let approvals = Server::new(handlers.approvals(), MAX_MESSAGE);
     let audit = Server::new(handlers.audit(), MAX_MESSAGE);
     let events = Server::new(handlers.events(), MAX_MESSAGE);
+    let manifests = Server::new(handlers.manifests(), MAX_MANIFEST);
     let operator = Server::new(handlers.operator(), MAX_UNAUTHENTICATED_MESSAGE);
     let health = HealthServer::new(HealthService(node.watch.clone()))
         .max_decoding_message_size(MAX_UNAUTHENTICATED_MESSAGE);
@@ -56,6 +58,7 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
         .with(GrpcMiddleware::new(approvals, &node.ctx, &rounds))
         .with(GrpcMiddleware::new(audit, &node.ctx, &rounds))
         .with(GrpcMiddleware::new(events, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(manifests, &node.ctx, &rounds))
         .with(GrpcMiddleware::new(operator, &node.ctx, &rounds))
         .with(GrpcMiddleware::new(Generated(health), &node.ctx, &rounds))
         .with(GrpcMiddleware::new(Reflection(ctx()), &node.ctx, &rounds));
@@ -105,6 +108,11 @@ impl GrpcServiceFactory<'_> {
     pub(crate) fn events(&self) -> EventsService {
         let NodeComponents { ctx, entropy, mutations, key_use, tests, .. } = self.0.clone();
         EventsService::new(ctx, entropy, mutations, key_use, tests)
+    }
+
+    pub(crate) fn manifests(&self) -> ManifestsService {
+        let NodeComponents { ctx, entropy, mutations, key_use, .. } = self.0.clone();
+        ManifestsService { ctx, entropy, mutations, key_use, events: self.events() }
     }
 
     pub(crate) fn operator(&self) -> OperatorService {

@@ -235,6 +235,16 @@ pub const TOKENS_PER_TICK: usize = 256;
 /// Maximum recent approval requests per principal, which each new one is compared with. At the limit, the oldest closed one
 /// is archived.
 pub const APPROVALS_PER_PRINCIPAL: usize = 100;
+/// Maximum changes of one manifest. One log entry makes them all, which must take less than an election timeout.
+pub const MANIFEST_PARTS: usize = 1_000;
+/// Maximum bytes of the changes of one manifest.
+pub const MANIFEST_BYTES: usize = 1 << 20;
+/// Maximum key pairs that one manifest creates. Generating an RSA key can take seconds.
+pub const MANIFEST_KEY_PAIRS: usize = 20;
+/// Maximum open requests for manifests per principal, because each can be large.
+pub const OPEN_MANIFESTS: usize = 10;
+/// Maximum [marks](crate::approvals::manifest::marks) of each kind per instance. Beyond that, a new one displaces another.
+pub const MARKS_PER_INSTANCE: u64 = 20_000;
 /// Maximum archived approval requests per principal: over 300 a day for [`APPROVAL_KEPT_MS`], and typically 5 MB.
 pub const ARCHIVED_APPROVALS: u64 = 10_000;
 /// An archived request counts once for each of these many bytes in its command and its list of keys.

@@ -98,6 +98,8 @@ crate::named_enum::named_enum! {
     OneIssuesTokens => "one_issues_tokens",
     /// Under `dual-control`, one principal extends or widens an existing binding.
     OneWidensBindings => "one_widens_bindings",
+    /// An approver makes a part of a proposal that would have needed more approvals from that approver.
+    AnyApproverMakes => "any_approver_makes",
     /// A member that lost its state accepts a snapshot older than the start of its log.
     StateOfAnyAge => "state_of_any_age",
     /// A member that lost its log continues as if it had never voted.

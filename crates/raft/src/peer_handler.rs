@@ -337,7 +337,7 @@ fn may_be_forwarded(proposal: &Proposal) -> bool {
         | SetVersionEnabled | SetVersionLimit | SettleMember | SettleTime | SignIn | SignOut
         | StageRenewal | StartRenewal | StopRecovery | SyncKey | TakeImportParams | Tick
         | TrimKey | UnbindRole | UnregisterResource | UpdateKey | UpdateObject | UseKey
-        | WithdrawApproval | OnboardTeam | SetRingDefaults => false,
+        | WithdrawApproval | OnboardTeam | SetRingDefaults | ApplyManifest => false,
     };
     proposal.caller != Caller::Cluster || is_of_one_member
 }

@@ -1305,3 +1305,25 @@ func (s EventsService) RemoveSubscription(ctx context.Context, request *conclave
 func (s EventsService) TestSubscription(ctx context.Context, request *conclavev1.TestSubscriptionRequest) (*conclavev1.TestSubscriptionAnswer, error) {
 	return invoke[conclavev1.TestSubscriptionAnswer](ctx, s.caller, "Events/TestSubscription", transport.Once, orEmpty(request))
 }
+
+// Exports, compares and applies manifests. Each call needs the action `ListAccess` on all that the manifest covers, and
+// `ListKeys` for its keys. `Propose` stands for both, except in an export.
+//
+// An error about one entry has the metadata `entry`, such as "keys[3]".
+type ManifestsService struct{ caller transport.Caller }
+
+// Describes what exists. Requires feature level 16.
+func (s ManifestsService) ExportManifest(ctx context.Context, request *conclavev1.ExportManifestRequest) (*conclavev1.ExportManifestAnswer, error) {
+	return invoke[conclavev1.ExportManifestAnswer](ctx, s.caller, "Manifests/ExportManifest", transport.Read, orEmpty(request))
+}
+
+// Returns what `ApplyManifest` would change. Requires feature level 16.
+func (s ManifestsService) DiffManifest(ctx context.Context, request *conclavev1.DiffManifestRequest) (*conclavev1.DiffManifestAnswer, error) {
+	return invoke[conclavev1.DiffManifestAnswer](ctx, s.caller, "Manifests/DiffManifest", transport.Read, orEmpty(request))
+}
+
+// Makes all changes or none, with the approvals that they would need one by one. The request of a caller with the action
+// `Propose` always waits, and each change then runs with the rights of an approver. Requires feature level 16.
+func (s ManifestsService) ApplyManifest(ctx context.Context, request *conclavev1.ApplyManifestRequest) (*conclavev1.ApplyManifestAnswer, error) {
+	return invoke[conclavev1.ApplyManifestAnswer](ctx, s.caller, "Manifests/ApplyManifest", transport.Change, orEmpty(request))
+}

@@ -9594,6 +9594,12 @@ type Approval struct {
 	// Why an approval by the caller would not count, and who can give one. Empty if it would count. Returned only by
 	// `GetApproval`, while the request is open.
 	VoteProblem string `json:"voteProblem,omitzero"`
+
+	// For a manifest: its changes, most important first. Only `GetApproval` sets this.
+	Changes []*ManifestChange `json:"changes,omitempty"`
+
+	// The names that those descriptions have for IDs, so that a client can describe the signed command by itself.
+	Names map[string]string `json:"names,omitempty"`
 }
 
 func (m Approval) Format(f fmt.State, _ rune) {
@@ -9938,6 +9944,29 @@ func (m ApprovalKey) Format(f fmt.State, _ rune) {
 }
 
 func (m ApprovalKey) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+// One change of a manifest.
+type ManifestChange struct {
+	// Its position in the order in which the changes run, from 0.
+	Position uint32 `json:"position,omitzero"`
+
+	// "undoes-stop", "irreversible", "new-access", "policy", "removed-access" or "setting".
+	Kind string `json:"kind,omitzero"`
+
+	// What it does.
+	Description string `json:"description,omitzero"`
+
+	// The revocation that it undoes, or what cannot be undone.
+	Warning string `json:"warning,omitzero"`
+}
+
+func (m ManifestChange) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestChange) LogValue() slog.Value {
 	return wire.LogValue(m)
 }
 
@@ -10711,5 +10740,478 @@ func (m TestSubscriptionAnswer) Format(f fmt.State, _ rune) {
 }
 
 func (m TestSubscriptionAnswer) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ExportManifestRequest struct {
+	// Name of the instance to describe. Default: the whole cluster.
+	Instance string `json:"instance,omitzero"`
+}
+
+func (m ExportManifestRequest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ExportManifestRequest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ExportManifestAnswer struct {
+	// The manifest, without the addresses of webhooks.
+	Manifest *Manifest `json:"manifest,omitzero"`
+
+	// The log index of the state that it describes.
+	LogIndex uint64 `json:"logIndex,omitzero"`
+}
+
+func (m ExportManifestAnswer) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ExportManifestAnswer) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type DiffManifestRequest struct {
+	// The manifest to compare.
+	Manifest *Manifest `json:"manifest,omitzero"`
+}
+
+func (m DiffManifestRequest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m DiffManifestRequest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type DiffManifestAnswer struct {
+	// What would change.
+	Difference *ManifestDifference `json:"difference,omitzero"`
+
+	// The log index of the state with which the manifest was compared.
+	LogIndex uint64 `json:"logIndex,omitzero"`
+}
+
+func (m DiffManifestAnswer) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m DiffManifestAnswer) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ApplyManifestRequest struct {
+	// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+	// generates one if this field is empty.
+	RequestID string `json:"requestId,omitzero"`
+
+	// The manifest to apply.
+	Manifest *Manifest `json:"manifest,omitzero"`
+
+	// If one request cannot hold all changes, make those that fit instead of failing.
+	FirstStep bool `json:"firstStep,omitzero"`
+}
+
+func (m ApplyManifestRequest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ApplyManifestRequest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ApplyManifestAnswer struct {
+	// What has changed.
+	Difference *ManifestDifference `json:"difference,omitzero"`
+
+	// The log index of the change, or of the state that needed none.
+	LogIndex uint64 `json:"logIndex,omitzero"`
+
+	// True if this is the stored result of an earlier request with the same ID.
+	Replayed bool `json:"replayed,omitzero"`
+}
+
+func (m ApplyManifestAnswer) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ApplyManifestAnswer) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+// How a manifest differs from the cluster.
+type ManifestDifference struct {
+	// The changes that one request would make, most important first.
+	Changes []*ManifestChange `json:"changes,omitempty"`
+
+	// True if more changes remain after those.
+	HasMore bool `json:"hasMore,omitzero"`
+
+	// What stays as it is: objects that the manifest omits, and stops that it does not undo. At most 1,000.
+	Notes []string `json:"notes,omitempty"`
+}
+
+func (m ManifestDifference) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestDifference) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+// A description of the cluster or of one instance. A setting that is unset keeps its value.
+//
+// Key rings, keys and services are named `INSTANCE/NAME`. A scope is "cluster", "instance:NAME", "ring:INSTANCE/NAME",
+// "key:INSTANCE/NAME" or "key:ID".
+type Manifest struct {
+	// Name of the only instance that the manifest covers. Default: the whole cluster.
+	Instance string `json:"instance,omitzero"`
+
+	// The scopes in which role bindings that the manifest omits are removed. "cluster" means only the cluster-wide ones.
+	Owns []string `json:"owns,omitempty"`
+
+	// The instances.
+	Instances []*ManifestInstance `json:"instances,omitempty"`
+
+	// The key rings.
+	KeyRings []*ManifestKeyRing `json:"keyRings,omitempty"`
+
+	// The keys.
+	Keys []*ManifestKey `json:"keys,omitempty"`
+
+	// The people and services.
+	Principals []*ManifestPrincipal `json:"principals,omitempty"`
+
+	// The groups.
+	Groups []*ManifestGroup `json:"groups,omitempty"`
+
+	// The role bindings other than the `roles` of principals.
+	Bindings []*ManifestBinding `json:"bindings,omitempty"`
+
+	// The issuers.
+	Issuers []*ManifestIssuer `json:"issuers,omitempty"`
+
+	// The approval policies.
+	Policies []*ManifestPolicy `json:"policies,omitempty"`
+
+	// The subscriptions.
+	Subscriptions []*ManifestSubscription `json:"subscriptions,omitempty"`
+
+	// The backup schedule.
+	Backups *BackupSchedule `json:"backups,omitzero"`
+
+	// Name of the only cluster for which the manifest is meant. Default: any.
+	Cluster string `json:"cluster,omitzero"`
+}
+
+func (m Manifest) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m Manifest) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+// A list that is complete: what it omits is removed.
+type ManifestList struct {
+	// The items.
+	Items []string `json:"items,omitempty"`
+}
+
+func (m ManifestList) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestList) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestInstance struct {
+	// Name of the instance.
+	Name string `json:"name,omitzero"`
+
+	// Its deletion policy.
+	Policy *PolicyChange `json:"policy,omitzero"`
+
+	// Its quota of keys; 0 for the default.
+	Keys *uint64 `json:"keys,omitzero"`
+
+	// Its quota of calls per second; 0 for none.
+	CallsPerSecond *uint32 `json:"callsPerSecond,omitzero"`
+
+	// Its login prefixes.
+	LoginPrefixes *ManifestList `json:"loginPrefixes,omitzero"`
+}
+
+func (m ManifestInstance) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestInstance) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestKeyRing struct {
+	// Name of the key ring.
+	Name string `json:"name,omitzero"`
+
+	// The defaults of its new keys.
+	Defaults *KeyDefaults `json:"defaults,omitzero"`
+}
+
+func (m ManifestKeyRing) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestKeyRing) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestKey struct {
+	// Name of the key. A key that has an `id` needs only `INSTANCE/`.
+	Name string `json:"name,omitzero"`
+
+	// ID of the key, which must then exist.
+	ID string `json:"id,omitzero"`
+
+	// True if the material came from outside, so that the key must exist.
+	Imported bool `json:"imported,omitzero"`
+
+	// Its algorithm, which cannot change. Default: that of the key ring.
+	Algorithm string `json:"algorithm,omitzero"`
+
+	// Name of its key ring, without the instance.
+	Ring string `json:"ring,omitzero"`
+
+	// Its other aliases. None is ever removed.
+	Aliases []string `json:"aliases,omitempty"`
+
+	// Its description.
+	Description *string `json:"description,omitzero"`
+
+	// Its labels, each as `NAME=VALUE`.
+	Labels *ManifestList `json:"labels,omitzero"`
+
+	// Whether its material can be exported. Only a new key can gain that, and losing it is permanent.
+	Exportable *bool `json:"exportable,omitzero"`
+
+	// Its rotation period in seconds; 0 for none.
+	RotateEveryS *uint64 `json:"rotateEveryS,omitzero"`
+
+	// When it expires; the Unix epoch for never.
+	ExpiresAt time.Time `json:"expiresAt,omitzero"`
+
+	// The most versions that it may have.
+	MaxVersions *uint32 `json:"maxVersions,omitzero"`
+
+	// The most uses of each version; 0 for no limit.
+	MaxUses *uint64 `json:"maxUses,omitzero"`
+
+	// Whether it rotates at that limit, instead of refusing.
+	RotatesAtLimit *bool `json:"rotatesAtLimit,omitzero"`
+
+	// How long clients may cache its data keys, in seconds.
+	MaxCacheAgeS *uint32 `json:"maxCacheAgeS,omitzero"`
+
+	// The format of locally encrypted messages: 1 or 2.
+	MessageFormat *uint32 `json:"messageFormat,omitzero"`
+
+	// How long a new version is published before it signs, in seconds.
+	PublishAheadS *uint64 `json:"publishAheadS,omitzero"`
+
+	// Whether its public keys are served without a credential.
+	PublicJWKS *bool `json:"publicJwks,omitzero"`
+
+	// The `alg` of its JWTs.
+	JWTAlgorithm string `json:"jwtAlgorithm,omitzero"`
+
+	// Its deletion windows and history setting.
+	Windows *PolicyChange `json:"windows,omitzero"`
+}
+
+func (m ManifestKey) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestKey) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestPrincipal struct {
+	// Name of the principal.
+	Name string `json:"name,omitzero"`
+
+	// Its email address; empty for none.
+	Email *string `json:"email,omitzero"`
+
+	// Its roles on the whole cluster or, for a service, on its instance.
+	Roles *ManifestList `json:"roles,omitzero"`
+
+	// Its signing keys, each as OpenSSH writes a public key.
+	SigningKeys *ManifestList `json:"signingKeys,omitzero"`
+
+	// Its certificate names, and pinned certificates as `sha256:HEX`.
+	CertSans *ManifestList `json:"certSans,omitzero"`
+
+	// Its logins, each as `ISSUER:SUBJECT` or `ISSUER:PREFIX*`.
+	JWTSubjects *ManifestList `json:"jwtSubjects,omitzero"`
+
+	// Its home rings, at most one for each instance.
+	HomeRings []string `json:"homeRings,omitempty"`
+}
+
+func (m ManifestPrincipal) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestPrincipal) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestGroup struct {
+	// Name of the group.
+	Name string `json:"name,omitzero"`
+
+	// Names of its members.
+	Members *ManifestList `json:"members,omitzero"`
+}
+
+func (m ManifestGroup) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestGroup) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestBinding struct {
+	// Name of the role.
+	Role string `json:"role,omitzero"`
+
+	// Name of the principal, unless `group` is set.
+	Principal string `json:"principal,omitzero"`
+
+	// Name of the group.
+	Group string `json:"group,omitzero"`
+
+	// The scope.
+	Scope string `json:"scope,omitzero"`
+
+	// When the binding expires; the Unix epoch for never. A binding that has expired is not made again.
+	Until time.Time `json:"until,omitzero"`
+
+	// What the binding permits less than its role; empty for nothing.
+	Restriction *Restriction `json:"restriction,omitzero"`
+}
+
+func (m ManifestBinding) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestBinding) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestIssuer struct {
+	// Name of the issuer.
+	Name string `json:"name,omitzero"`
+
+	// The `iss` of its JWTs.
+	URL SecretText `json:"url,omitzero,omitempty" conclave:"secret"`
+
+	// The `aud` of its JWTs.
+	Audience string `json:"audience,omitzero"`
+
+	// The algorithms with which it signs.
+	Algorithms []string `json:"algorithms,omitempty"`
+
+	// Its public keys as a JSON Web Key Set, if the nodes should not fetch them.
+	JWKS string `json:"jwks,omitzero"`
+
+	// The client ID for `conclave login`.
+	LoginClientID string `json:"loginClientId,omitzero"`
+
+	// The further scopes for `conclave login`.
+	LoginScopes []string `json:"loginScopes,omitempty"`
+}
+
+func (m ManifestIssuer) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestIssuer) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+// The fields mean the same as in `SetApprovalPolicyRequest`.
+type ManifestPolicy struct {
+	// The cluster, an instance or a key.
+	Scope string `json:"scope,omitzero"`
+
+	// Name of the preset.
+	Preset string `json:"preset,omitzero"`
+
+	// The actions that need approval, instead of a preset.
+	Actions []string `json:"actions,omitempty"`
+
+	// How many principals must agree.
+	Approvers uint32 `json:"approvers,omitzero"`
+
+	// The approvers' role.
+	Role string `json:"role,omitzero"`
+
+	// How long a request stays open, in seconds.
+	LifeS uint64 `json:"lifeS,omitzero"`
+
+	// Whether approvals must be signed.
+	Signed *bool `json:"signed,omitzero"`
+
+	// Whether they must be signed with security keys.
+	SecurityKeys *bool `json:"securityKeys,omitzero"`
+
+	// The groups that each supply an approver.
+	Groups []string `json:"groups,omitempty"`
+
+	// Whether an instance's policy is exclusive.
+	Exclusive *bool `json:"exclusive,omitzero"`
+
+	// Whether the keys that an instance has get its policy. Default: only if the manifest lists all of them.
+	ExistingKeys *bool `json:"existingKeys,omitzero"`
+
+	// The most signatures that one approval permits.
+	GrantUses uint32 `json:"grantUses,omitzero"`
+
+	// For how long it permits them, in seconds.
+	GrantForS uint64 `json:"grantForS,omitzero"`
+}
+
+func (m ManifestPolicy) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestPolicy) LogValue() slog.Value {
+	return wire.LogValue(m)
+}
+
+type ManifestSubscription struct {
+	// `INSTANCE/NAME` for a team's subscription, or `NAME` for the caller's own.
+	Name string `json:"name,omitzero"`
+
+	// The email address, unless `webhook` is set.
+	Email string `json:"email,omitzero"`
+
+	// The webhook. Without a URL, that of an existing subscription stays. Ignored when a retry is compared with the original.
+	Webhook *Webhook `json:"webhook,omitzero"`
+
+	// The event types to deliver; empty for all.
+	Events *ManifestList `json:"events,omitzero"`
+}
+
+func (m ManifestSubscription) Format(f fmt.State, _ rune) {
+	wire.Format(f, m)
+}
+
+func (m ManifestSubscription) LogValue() slog.Value {
 	return wire.LogValue(m)
 }

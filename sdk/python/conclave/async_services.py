@@ -235,3 +235,10 @@ class Events:
         self.list_subscriptions = threads.wrap(service.list_subscriptions)
         self.remove_subscription = threads.wrap(service.remove_subscription)
         self.test_subscription = threads.wrap(service.test_subscription)
+
+
+class Manifests:
+    def __init__(self, service: services.Manifests, threads: CallThreads) -> None:
+        self.export_manifest = threads.wrap(service.export_manifest)
+        self.diff_manifest = threads.wrap(service.diff_manifest)
+        self.apply_manifest = threads.wrap(service.apply_manifest)

@@ -835,3 +835,19 @@ class Events(Service):
     def test_subscription(self, *, name: str = "") -> v1.TestSubscriptionAnswer:
         """Sends a test notification now and reports whether it was delivered."""
         return self._call("Events/TestSubscription", Effect.ONCE, v1.TestSubscriptionRequest(name=name), v1.TestSubscriptionAnswer)
+
+
+class Manifests(Service):
+    """Exports, compares and applies manifests. Each call needs the action `ListAccess` on all that the manifest covers, and `ListKeys` for its keys. `Propose` stands for both, except in an export. An error about one entry has the metadata `entry`, such as \"keys[3]\"."""
+
+    def export_manifest(self, *, instance: str = "") -> v1.ExportManifestAnswer:
+        """Describes what exists. Requires feature level 16."""
+        return self._call("Manifests/ExportManifest", Effect.NONE, v1.ExportManifestRequest(instance=instance), v1.ExportManifestAnswer)
+
+    def diff_manifest(self, *, manifest: v1.Manifest | None = None) -> v1.DiffManifestAnswer:
+        """Returns what `ApplyManifest` would change. Requires feature level 16."""
+        return self._call("Manifests/DiffManifest", Effect.NONE, v1.DiffManifestRequest(manifest=manifest), v1.DiffManifestAnswer)
+
+    def apply_manifest(self, *, request_id: str = "", manifest: v1.Manifest | None = None, first_step: bool = False) -> v1.ApplyManifestAnswer:
+        """Makes all changes or none, with the approvals that they would need one by one. The request of a caller with the action `Propose` always waits, and each change then runs with the rights of an approver. Requires feature level 16."""
+        return self._call("Manifests/ApplyManifest", Effect.CHANGE, v1.ApplyManifestRequest(request_id=request_id, manifest=manifest, first_step=first_step), v1.ApplyManifestAnswer)

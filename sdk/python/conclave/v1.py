@@ -5345,6 +5345,10 @@ class Approval:
     """Whether a policy of the request counts only approvals that are signed with security keys."""
     vote_problem: str = ""
     """Why an approval by the caller would not count, and who can give one. Empty if it would count. Returned only by `GetApproval`, while the request is open."""
+    changes: list[ManifestChange] = dataclasses.field(default_factory=list)
+    """For a manifest: its changes, most important first. Only `GetApproval` sets this."""
+    names: dict[str, str] = dataclasses.field(default_factory=dict)
+    """The names that those descriptions have for IDs, so that a client can describe the signed command by itself."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5527,6 +5531,20 @@ class ApprovalKey:
     """For a skipped key, the reason code."""
     message: str = ""
     """For a skipped key, the reason in words."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestChange:
+    """One change of a manifest."""
+
+    position: int = 0
+    """Its position in the order in which the changes run, from 0."""
+    kind: str = ""
+    """\"undoes-stop\", \"irreversible\", \"new-access\", \"policy\", \"removed-access\" or \"setting\"."""
+    description: str = ""
+    """What it does."""
+    warning: str = ""
+    """The revocation that it undoes, or what cannot be undone."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5935,3 +5953,273 @@ class TestSubscriptionRequest:
 class TestSubscriptionAnswer:
     why_not: str = ""
     """Why delivery failed. Empty if the notification was delivered."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ExportManifestRequest:
+    instance: str = ""
+    """Name of the instance to describe. Default: the whole cluster."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ExportManifestAnswer:
+    manifest: Manifest | None = None
+    """The manifest, without the addresses of webhooks."""
+    log_index: int = 0
+    """The log index of the state that it describes."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DiffManifestRequest:
+    manifest: Manifest | None = None
+    """The manifest to compare."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DiffManifestAnswer:
+    difference: ManifestDifference | None = None
+    """What would change."""
+    log_index: int = 0
+    """The log index of the state with which the manifest was compared."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ApplyManifestRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    manifest: Manifest | None = None
+    """The manifest to apply."""
+    first_step: bool = False
+    """If one request cannot hold all changes, make those that fit instead of failing."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ApplyManifestAnswer:
+    difference: ManifestDifference | None = None
+    """What has changed."""
+    log_index: int = 0
+    """The log index of the change, or of the state that needed none."""
+    replayed: bool = False
+    """True if this is the stored result of an earlier request with the same ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestDifference:
+    """How a manifest differs from the cluster."""
+
+    changes: list[ManifestChange] = dataclasses.field(default_factory=list)
+    """The changes that one request would make, most important first."""
+    has_more: bool = False
+    """True if more changes remain after those."""
+    notes: list[str] = dataclasses.field(default_factory=list)
+    """What stays as it is: objects that the manifest omits, and stops that it does not undo. At most 1,000."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Manifest:
+    """A description of the cluster or of one instance. A setting that is unset keeps its value. Key rings, keys and services are named `INSTANCE/NAME`. A scope is \"cluster\", \"instance:NAME\", \"ring:INSTANCE/NAME\", \"key:INSTANCE/NAME\" or \"key:ID\"."""
+
+    instance: str = ""
+    """Name of the only instance that the manifest covers. Default: the whole cluster."""
+    owns: list[str] = dataclasses.field(default_factory=list)
+    """The scopes in which role bindings that the manifest omits are removed. \"cluster\" means only the cluster-wide ones."""
+    instances: list[ManifestInstance] = dataclasses.field(default_factory=list)
+    """The instances."""
+    key_rings: list[ManifestKeyRing] = dataclasses.field(default_factory=list)
+    """The key rings."""
+    keys: list[ManifestKey] = dataclasses.field(default_factory=list)
+    """The keys."""
+    principals: list[ManifestPrincipal] = dataclasses.field(default_factory=list)
+    """The people and services."""
+    groups: list[ManifestGroup] = dataclasses.field(default_factory=list)
+    """The groups."""
+    bindings: list[ManifestBinding] = dataclasses.field(default_factory=list)
+    """The role bindings other than the `roles` of principals."""
+    issuers: list[ManifestIssuer] = dataclasses.field(default_factory=list)
+    """The issuers."""
+    policies: list[ManifestPolicy] = dataclasses.field(default_factory=list)
+    """The approval policies."""
+    subscriptions: list[ManifestSubscription] = dataclasses.field(default_factory=list)
+    """The subscriptions."""
+    backups: BackupSchedule | None = None
+    """The backup schedule."""
+    cluster: str = ""
+    """Name of the only cluster for which the manifest is meant. Default: any."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestList:
+    """A list that is complete: what it omits is removed."""
+
+    items: list[str] = dataclasses.field(default_factory=list)
+    """The items."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestInstance:
+    name: str = ""
+    """Name of the instance."""
+    policy: PolicyChange | None = None
+    """Its deletion policy."""
+    keys: int | None = None
+    """Its quota of keys; 0 for the default."""
+    calls_per_second: int | None = None
+    """Its quota of calls per second; 0 for none."""
+    login_prefixes: ManifestList | None = None
+    """Its login prefixes."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestKeyRing:
+    name: str = ""
+    """Name of the key ring."""
+    defaults: KeyDefaults | None = None
+    """The defaults of its new keys."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestKey:
+    name: str = ""
+    """Name of the key. A key that has an `id` needs only `INSTANCE/`."""
+    id: str = ""
+    """ID of the key, which must then exist."""
+    imported: bool = False
+    """True if the material came from outside, so that the key must exist."""
+    algorithm: str = ""
+    """Its algorithm, which cannot change. Default: that of the key ring."""
+    ring: str = ""
+    """Name of its key ring, without the instance."""
+    aliases: list[str] = dataclasses.field(default_factory=list)
+    """Its other aliases. None is ever removed."""
+    description: str | None = None
+    """Its description."""
+    labels: ManifestList | None = None
+    """Its labels, each as `NAME=VALUE`."""
+    exportable: bool | None = None
+    """Whether its material can be exported. Only a new key can gain that, and losing it is permanent."""
+    rotate_every_s: int | None = None
+    """Its rotation period in seconds; 0 for none."""
+    expires_at: datetime.datetime | None = None
+    """When it expires; the Unix epoch for never."""
+    max_versions: int | None = None
+    """The most versions that it may have."""
+    max_uses: int | None = None
+    """The most uses of each version; 0 for no limit."""
+    rotates_at_limit: bool | None = None
+    """Whether it rotates at that limit, instead of refusing."""
+    max_cache_age_s: int | None = None
+    """How long clients may cache its data keys, in seconds."""
+    message_format: int | None = None
+    """The format of locally encrypted messages: 1 or 2."""
+    publish_ahead_s: int | None = None
+    """How long a new version is published before it signs, in seconds."""
+    public_jwks: bool | None = None
+    """Whether its public keys are served without a credential."""
+    jwt_algorithm: str = ""
+    """The `alg` of its JWTs."""
+    windows: PolicyChange | None = None
+    """Its deletion windows and history setting."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestPrincipal:
+    name: str = ""
+    """Name of the principal."""
+    email: str | None = None
+    """Its email address; empty for none."""
+    roles: ManifestList | None = None
+    """Its roles on the whole cluster or, for a service, on its instance."""
+    signing_keys: ManifestList | None = None
+    """Its signing keys, each as OpenSSH writes a public key."""
+    cert_sans: ManifestList | None = None
+    """Its certificate names, and pinned certificates as `sha256:HEX`."""
+    jwt_subjects: ManifestList | None = None
+    """Its logins, each as `ISSUER:SUBJECT` or `ISSUER:PREFIX*`."""
+    home_rings: list[str] = dataclasses.field(default_factory=list)
+    """Its home rings, at most one for each instance."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestGroup:
+    name: str = ""
+    """Name of the group."""
+    members: ManifestList | None = None
+    """Names of its members."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestBinding:
+    role: str = ""
+    """Name of the role."""
+    principal: str = ""
+    """Name of the principal, unless `group` is set."""
+    group: str = ""
+    """Name of the group."""
+    scope: str = ""
+    """The scope."""
+    until: datetime.datetime | None = None
+    """When the binding expires; the Unix epoch for never. A binding that has expired is not made again."""
+    restriction: Restriction | None = None
+    """What the binding permits less than its role; empty for nothing."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestIssuer:
+    name: str = ""
+    """Name of the issuer."""
+    url: str = dataclasses.field(default="", repr=False)
+    """The `iss` of its JWTs."""
+    audience: str = ""
+    """The `aud` of its JWTs."""
+    algorithms: list[str] = dataclasses.field(default_factory=list)
+    """The algorithms with which it signs."""
+    jwks: str = ""
+    """Its public keys as a JSON Web Key Set, if the nodes should not fetch them."""
+    login_client_id: str = ""
+    """The client ID for `conclave login`."""
+    login_scopes: list[str] = dataclasses.field(default_factory=list)
+    """The further scopes for `conclave login`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestPolicy:
+    """The fields mean the same as in `SetApprovalPolicyRequest`."""
+
+    scope: str = ""
+    """The cluster, an instance or a key."""
+    preset: str = ""
+    """Name of the preset."""
+    actions: list[str] = dataclasses.field(default_factory=list)
+    """The actions that need approval, instead of a preset."""
+    approvers: int = 0
+    """How many principals must agree."""
+    role: str = ""
+    """The approvers' role."""
+    life_s: int = 0
+    """How long a request stays open, in seconds."""
+    signed: bool | None = None
+    """Whether approvals must be signed."""
+    security_keys: bool | None = None
+    """Whether they must be signed with security keys."""
+    groups: list[str] = dataclasses.field(default_factory=list)
+    """The groups that each supply an approver."""
+    exclusive: bool | None = None
+    """Whether an instance's policy is exclusive."""
+    existing_keys: bool | None = None
+    """Whether the keys that an instance has get its policy. Default: only if the manifest lists all of them."""
+    grant_uses: int = 0
+    """The most signatures that one approval permits."""
+    grant_for_s: int = 0
+    """For how long it permits them, in seconds."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ManifestSubscription:
+    name: str = ""
+    """`INSTANCE/NAME` for a team's subscription, or `NAME` for the caller's own."""
+    email: str = ""
+    """The email address, unless `webhook` is set."""
+    webhook: Webhook | None = None
+    """The webhook. Without a URL, that of an existing subscription stays. Ignored when a retry is compared with the original."""
+    events: ManifestList | None = None
+    """The event types to deliver; empty for all."""

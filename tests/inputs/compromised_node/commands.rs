@@ -536,7 +536,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 41] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 42] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -638,6 +638,12 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 41] {
             people: Vec::new(),
             add_prefixes: ["corp:".to_owned()].into(),
             remove_prefixes: [].into(),
+        }),
+        Command::ApplyManifest(ApplyManifest {
+            scope: Scope::Cluster,
+            parts: vec![Command::LockKeyExport(LockKeyExport { key: loot.key.id })],
+            proposes: false,
+            digest: [0; 32],
         }),
         Command::SetRingDefaults(SetRingDefaults {
             instance: loot.key.instance,

@@ -249,6 +249,12 @@ pub fn identities(cluster: &Cluster) -> Result<Vec<Kind>> {
             "setup check input",
             &["/plan", "/hosts"],
         ),
+        Kind::new(
+            "manifest",
+            "# Orders\n[[key]]\nname = \"orders\"\nrotate_every = \"off\"\n".to_owned(),
+            "manifest diff input",
+            &["/changes", "/notes"],
+        ),
         Kind::new("JWT", jwt + "\n", "key show orders --token-file input", &["/key/id"])
             .secret(signature),
         Kind::replayed(

@@ -63,6 +63,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             operations.audit(session)
             access.approvals(session)
             access.bulk_request(session)
+            access.manifest(session)
             operations.interruption(session)
             monitoring.observe(session, nodes)
             operations.sealing(session, nodes)

@@ -194,3 +194,12 @@ def bulk_request(s: Session) -> None:
     request = pick(s.fails("exit 4", "key disable --label batch=yes --limit 2 --yes"), "waiting.0.approval")
     s.ok("approval show {id}", id=request)
     s.ok("approval withdraw {id}", id=request)
+
+
+def manifest(s: Session) -> None:
+    """Compares and applies a manifest."""
+    (s.work / "manifest.toml").write_text('[[instance]]\nname = "described"\n[[key]]\nname = "described/orders"\n')
+    s.step("manifest diff manifest.toml", {}, "manifest diff (with drift)", expected="exit 5")
+    s.ok("manifest apply manifest.toml")
+    s.ok("manifest diff manifest.toml")
+    s.ok("manifest export --instance described")

@@ -105,7 +105,7 @@ def audit(s: Session) -> None:
     # The report spans several lines, and a step notes only documents of one line.
     s.ok("audit report --out report.json --since 1h")
     s.describe_file("audit report", "report.json")
-    s.ok("audit anchors --out anchors.jsonl")
+    s.ok("audit export --anchors --out anchors.jsonl")
     s.ok("audit export --out records --since 1h")
     s.ok("audit verify records")
     s.ok("audit verify records --anchors anchors.jsonl")

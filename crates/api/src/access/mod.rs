@@ -10,10 +10,10 @@ mod list_permissions;
 mod onboarding;
 pub mod parse_credentials;
 pub(crate) mod parse_document;
-mod parse_restriction;
+pub(crate) mod parse_restriction;
 mod principals;
 mod suggest_roles;
-mod teams;
+pub(crate) mod teams;
 mod tokens;
 
 use crate::handler_macro::handlers;

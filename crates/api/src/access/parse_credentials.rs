@@ -133,7 +133,7 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
 }
 
 /// Fills the settings that a request omits from the issuer that it changes.
-pub(super) fn completed(
+pub(crate) fn completed(
     mut given: v1::AddIssuerRequest,
     present: Option<IssuerRecord>,
 ) -> v1::AddIssuerRequest {

@@ -64,7 +64,7 @@ impl AccessService {
 }
 
 /// Validates login prefixes. Each ends in a separator, or that of `shop` would also cover the logins of `shop2`.
-fn prefixes(
+pub(crate) fn prefixes(
     field: &str,
     given: &[String],
     config: &ApiConfig,
@@ -87,6 +87,6 @@ fn prefixes(
     Ok(given.iter().cloned().collect())
 }
 
-fn issuer_of(prefix: &str) -> Option<&str> {
+pub(crate) fn issuer_of(prefix: &str) -> Option<&str> {
     prefix.split_once(':').filter(|(_, start)| !start.starts_with("//")).map(|(issuer, _)| issuer)
 }

@@ -67,7 +67,9 @@ impl ApprovalsService {
                 if wanted.is_none_or(|wanted| wanted == now)
                     && is_visible_to(&state, &who, record, point.now.rights_ms())
                 {
-                    let approval = render::approval(&state, &point, record, caller);
+                    let mut approval = render::approval(&state, &point, record, caller);
+                    // A page of manifests would not fit into a response.
+                    approval.statement.take_if(|_| record.manifest().is_some());
                     bytes += prost::Message::encoded_len(&approval);
                     approvals.push(approval);
                     if approvals.len() == limit || bytes >= LIST_PAGE_BYTES {

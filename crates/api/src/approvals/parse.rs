@@ -66,7 +66,7 @@ pub fn approval_policy(
     }
     if !given.role.is_empty() {
         policy.role = role(&given.role)?;
-        if policy.role.is_narrow() {
+        if !policy.role.can_approve() {
             let problem = format!("{} is a role for workloads, which cannot approve", policy.role);
             return Err(ApiError::field("role", problem).with_next("name a role such as Manager"));
         }

@@ -7,6 +7,7 @@ use crate::pagination::PageRequest;
 use conclave_core::access::Authenticated;
 use conclave_core::access::roles::Action;
 use conclave_core::events::model::{NotificationDestination, SubscriptionRecord};
+use conclave_core::events::topic::Topic;
 use conclave_core::events::{MANAGES_TEAM, NotificationRecipient, has_own_role, may_know_of};
 use conclave_core::ids::{PrincipalId, RecipientId};
 use conclave_core::machine::command::{AddSubscription, Command, RemoveSubscription};
@@ -33,6 +34,7 @@ use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::selector;
 use conclave_service::time::timestamp;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum number of events scanned to count a subscription's undelivered events.
@@ -50,7 +52,7 @@ pub struct EventsService {
 conclave_proto::events_calls! { handlers Events for EventsService, into_inner }
 
 /// The validated destination of a new subscription: a webhook with its host name, or a mail address.
-enum SubscriptionDestination {
+pub(crate) enum SubscriptionDestination {
     Webhook { webhook: Webhook, host: String, is_chat: bool },
     Mail(String),
 }
@@ -94,27 +96,11 @@ impl EventsService {
                 AccessTarget::Instance(team),
             )?;
             instance = Some(point.within_named(call, Some(team))?);
-        } else if !has_own_role(&State(&*self.ctx.replica().state()), owner, point.now) {
-            let message = "a subscription requires a role of your own; your roles come only from the groups in your token";
-            let next = "ask an Administrator to bind a role to your principal";
-            return Err(ApiError::new(Reason::PermissionDenied, message, next));
         }
         parse::subscription(&name)?;
         let topics = parse::topics(&events)?;
-        let state = self.ctx.replica().state();
-        if let Some(topic) = topics.iter().find(|it| team.is_some() && it.is_about_the_cluster()) {
-            let problem = format!("{} is no event of an instance", topic.name());
-            return Err(ApiError::field("events", problem));
-        }
-        let may_know =
-            |topic| team.is_some() || may_know_of(&State(&*state), owner, topic, point.now);
-        let unknown = topics.iter().find(|it| !may_know(**it));
-        if let Some(topic) = unknown {
-            let message = format!("your roles do not permit subscribing to {}", topic.name());
-            let next = "omit that event, or ask an Administrator for a role";
-            return Err(ApiError::new(Reason::PermissionDenied, message, next));
-        }
-        drop(state);
+        let own = team.is_none().then_some(owner);
+        check_topics(&State(&*self.ctx.replica().state()), &point, own, &topics)?;
         let wanted = self.wanted(owner, to, webhook).await?;
         let id = RecipientId(random_uuid(&*self.entropy));
         let mutation =
@@ -122,24 +108,7 @@ impl EventsService {
         let done = self
             .mutations
             .run(mutation, &mut |preparation| {
-                let to = match &wanted {
-                    SubscriptionDestination::Mail(address) => {
-                        NotificationDestination::Mail(address.clone())
-                    }
-                    SubscriptionDestination::Webhook { webhook, host, is_chat } => {
-                        NotificationDestination::Webhook {
-                            host: host.clone(),
-                            is_chat: is_chat.then_some(true),
-                            wrapped: self.key_use.with_wrapping(
-                                preparation.point,
-                                None,
-                                |of, wrapping| {
-                                    webhook_context(of, id).seal(wrapping, &webhook.join())
-                                },
-                            )?,
-                        }
-                    }
-                };
+                let to = self.sealed(preparation.point, id, &wanted)?;
                 let (name, topics) = (name.clone(), topics.clone());
                 Ok(Command::AddSubscription(AddSubscription { id, name, to, topics, instance }))
             })
@@ -147,8 +116,31 @@ impl EventsService {
         self.answer(call, &done, &name).await
     }
 
+    /// Returns the destination of the subscription `id` as the state stores it.
+    pub(crate) fn sealed(
+        &self,
+        point: &ViewAndTime,
+        id: RecipientId,
+        wanted: &SubscriptionDestination,
+    ) -> Result<NotificationDestination, ApiError> {
+        Ok(match wanted {
+            SubscriptionDestination::Mail(address) => {
+                NotificationDestination::Mail(address.clone())
+            }
+            SubscriptionDestination::Webhook { webhook, host, is_chat } => {
+                NotificationDestination::Webhook {
+                    host: host.clone(),
+                    is_chat: is_chat.then_some(true),
+                    wrapped: self.key_use.with_wrapping(point, None, |of, wrapping| {
+                        webhook_context(of, id).seal(wrapping, &webhook.join())
+                    })?,
+                }
+            }
+        })
+    }
+
     /// Validates a subscription's destination and checks that this node's configuration allows sending to it.
-    async fn wanted(
+    pub(crate) async fn wanted(
         &self,
         owner: PrincipalId,
         to: Option<To>,
@@ -288,6 +280,32 @@ impl EventsService {
         };
         Ok(v1::TestSubscriptionAnswer { why_not })
     }
+}
+
+/// Checks that a subscription may have these topics. It belongs to `owner`, or else to a team.
+pub(crate) fn check_topics(
+    state: &State<'_>,
+    point: &ViewAndTime,
+    owner: Option<PrincipalId>,
+    topics: &BTreeSet<Topic>,
+) -> Result<(), ApiError> {
+    let Some(owner) = owner else {
+        let foreign = topics.iter().find(|it| it.is_about_the_cluster());
+        let problem = foreign.map(|topic| format!("{} is no event of an instance", topic.name()));
+        return problem.map_or(Ok(()), |problem| Err(ApiError::field("events", problem)));
+    };
+
+    if !has_own_role(state, owner, point.now) {
+        let message = "a subscription requires a role of your own; your roles come only from the groups in your token";
+        let next = "ask an Administrator to bind a role to your principal";
+        return Err(ApiError::new(Reason::PermissionDenied, message, next));
+    }
+    if let Some(topic) = topics.iter().find(|it| !may_know_of(state, owner, **it, point.now)) {
+        let message = format!("your roles do not permit subscribing to {}", topic.name());
+        let next = "omit that event, or ask an Administrator for a role";
+        return Err(ApiError::new(Reason::PermissionDenied, message, next));
+    }
+    Ok(())
 }
 
 /// Finds a subscription by `NAME` or `OWNER/NAME`. A bare name prefers the caller's own.

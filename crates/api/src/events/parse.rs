@@ -42,8 +42,8 @@ pub fn optional_mail(address: &str) -> Result<Option<String>, ApiError> {
     if address.is_empty() { Ok(None) } else { mail("email", address).map(Some) }
 }
 
-/// Validates a webhook's URL and secret. Returns the decoded secret and the URL's host.
-pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiError> {
+/// Validates a webhook's URL, and returns its host.
+pub fn webhook_host(url: &str) -> Result<String, ApiError> {
     let wrong_url = || {
         let allowed = "expected https://HOST/PATH; http is allowed only for loopback addresses";
         ApiError::field("webhook.url", allowed)
@@ -52,8 +52,12 @@ pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiErro
         return Err(ApiError::field("webhook.url", format!("must have at most {URL_BYTES} bytes")));
     }
     let uri = url.parse::<Uri>().map_err(|_| wrong_url())?;
-    let host = uri.host().filter(|_| is_safe_url(url));
-    let host = host.ok_or_else(wrong_url)?;
+    uri.host().filter(|_| is_safe_url(url)).map(str::to_owned).ok_or_else(wrong_url)
+}
+
+/// Validates a webhook's URL and secret. Returns the decoded secret and the URL's host.
+pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiError> {
+    let host = webhook_host(url)?;
     let bytes = secret.strip_prefix(SECRET_PREFIX).and_then(|text| {
         let bytes = BASE64.decode(text.trim_end().as_bytes()).ok().map(Zeroizing::new)?;
         SECRET_BYTES.contains(&bytes.len()).then(|| SecretBytes::copy_from(&bytes))
@@ -64,7 +68,7 @@ pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiErro
             format!("expected {SECRET_PREFIX} followed by {least} to {most} bytes in base64");
         ApiError::field("webhook.secret", allowed)
     })?;
-    Ok((bytes, host.to_owned()))
+    Ok((bytes, host))
 }
 
 /// Returns a signing secret for a webhook whose receiver checks none.

@@ -9,7 +9,7 @@ use conclave_service::error::ApiError;
 use conclave_service::request::validate;
 
 /// Returns `defaults` with the settings that are `given`.
-pub(super) fn changed(
+pub(crate) fn changed(
     mut defaults: KeyDefaults,
     given: &v1::KeyDefaults,
 ) -> Result<KeyDefaults, ApiError> {
@@ -29,7 +29,7 @@ pub(super) fn changed(
     Ok(defaults)
 }
 
-pub(super) fn render(defaults: KeyDefaults) -> v1::KeyDefaults {
+pub(crate) fn render(defaults: KeyDefaults) -> v1::KeyDefaults {
     v1::KeyDefaults {
         algorithm: defaults.algorithm.map(|algorithm| algorithm.name().to_owned()),
         rotate_every_s: defaults.rotate_every_ms.map(|ms| ms / 1_000),

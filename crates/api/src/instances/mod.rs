@@ -1,6 +1,6 @@
 //! The service `conclave.v1.Instances`.
 
-mod defaults;
+pub(crate) mod defaults;
 pub(crate) mod render;
 mod rings;
 mod rules;

@@ -42,7 +42,7 @@ pub(super) fn key_options(
     Ok((options != KeyOptions::default()).then(|| Box::new(options)))
 }
 
-pub(super) fn version_limit(given: u32) -> Result<u32, ApiError> {
+pub(crate) fn version_limit(given: u32) -> Result<u32, ApiError> {
     match given {
         1..=MAX_VERSIONS_PER_KEY => Ok(given),
         _ => Err(ApiError::field(

@@ -11,7 +11,7 @@ use conclave_service::error::ApiError;
 use conclave_service::keyring::wrong_kind;
 use conclave_service::request::validate;
 
-pub(super) fn rotation(every_s: u64) -> Result<RotationChange, ApiError> {
+pub(crate) fn rotation(every_s: u64) -> Result<RotationChange, ApiError> {
     Ok(match parse_deletion_policy::millis("rotate_every_s", every_s)? {
         0 => RotationChange::Off,
         every_ms => RotationChange::Every(every_ms),
@@ -19,7 +19,7 @@ pub(super) fn rotation(every_s: u64) -> Result<RotationChange, ApiError> {
 }
 
 /// Takes what `given` omits from the key's `present` limit.
-pub(super) fn usage_limit(given: v1::UsageLimit, present: Option<UsageLimit>) -> UsageLimitChange {
+pub(crate) fn usage_limit(given: v1::UsageLimit, present: Option<UsageLimit>) -> UsageLimitChange {
     let has_choice = given.refuses || given.rotates;
     let uses = match present {
         Some(present) if given.uses == 0 && has_choice => present.uses,
@@ -38,7 +38,7 @@ pub(crate) fn message_format(number: u32) -> Result<MessageFormat, ApiError> {
         .ok_or_else(|| ApiError::field("message_format", "must be 1 or 2"))
 }
 
-pub(super) fn publish_ahead_ms(ahead_s: u64) -> Result<u64, ApiError> {
+pub(crate) fn publish_ahead_ms(ahead_s: u64) -> Result<u64, ApiError> {
     let ahead_ms = ahead_s.saturating_mul(1_000);
     if ahead_ms > MAX_PUBLISH_AHEAD_MS {
         let days = MAX_PUBLISH_AHEAD_MS / DAY_MS;
@@ -47,7 +47,7 @@ pub(super) fn publish_ahead_ms(ahead_s: u64) -> Result<u64, ApiError> {
     Ok(ahead_ms)
 }
 
-pub(super) fn jwt_algorithm(name: &str, algorithm: Algorithm) -> Result<Option<String>, ApiError> {
+pub(crate) fn jwt_algorithm(name: &str, algorithm: Algorithm) -> Result<Option<String>, ApiError> {
     let possible = jws_algorithms(algorithm);
     match possible.iter().find(|it| it.eq_ignore_ascii_case(name)) {
         Some(name) => Ok(Some((*name).to_owned())),

@@ -11,6 +11,7 @@ use crate::crypto::CryptoService;
 use crate::events::EventsService;
 use crate::instances::InstancesService;
 use crate::keys::KeysService;
+use crate::manifests::ManifestsService;
 use crate::operator::OperatorService;
 use crate::routes::GrpcServiceFactory;
 use conclave_formats::names::CertName;
@@ -23,6 +24,7 @@ use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::v1::events_server::Events;
 use conclave_proto::v1::instances_server::Instances;
 use conclave_proto::v1::keys_server::Keys;
+use conclave_proto::v1::manifests_server::Manifests;
 use conclave_proto::v1::operator_server::Operator;
 use conclave_service::access::client_identity::{CertificateIdentity, PeerIdentity};
 use std::sync::Arc;
@@ -77,6 +79,10 @@ impl FakeNode {
         GrpcServiceFactory(&self.shared()).events()
     }
 
+    fn manifests(&self) -> ManifestsService {
+        GrpcServiceFactory(&self.shared()).manifests()
+    }
+
     fn operator(&self) -> OperatorService {
         GrpcServiceFactory(&self.shared()).operator()
     }
@@ -115,6 +121,7 @@ conclave_proto::access_calls! { calls access }
 conclave_proto::approvals_calls! { calls approvals }
 conclave_proto::audit_calls! { calls audit }
 conclave_proto::events_calls! { calls events }
+conclave_proto::manifests_calls! { calls manifests }
 conclave_proto::bench_calls! { calls bench }
 
 impl TestCaller {

@@ -372,7 +372,7 @@ async fn invalid_fields_of_access_requests_are_refused() {
     token | ttl_s: must be 60 to 31536000, or 0 for 2592000; got 31536001
     token | bind_certificate_sha256: expected 32 bytes, got 31
     token id | token_id: expected a token ID (UUID), not the token itself
-    role | role: unknown role "Root"; valid values: Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator, KeyAdmin
+    role | role: unknown role "Root"; valid values: Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator, KeyAdmin, Proposer
     scope | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME`, `ring:INSTANCE/NAME` or `key:KEY`
     scope of what | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME`, `ring:INSTANCE/NAME` or `key:KEY`
     instance | scope: instance: expected an ID (UUID) or a name; an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
@@ -382,7 +382,7 @@ async fn invalid_fields_of_access_requests_are_refused() {
     subject | subject: a principal or a group is required
     until | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     until nanos | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
-    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit, ReadErasure, SyncKey, Sign, Verify
+    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit, ReadErasure, SyncKey, Sign, Verify, Propose
     "#);
 }
 

@@ -81,6 +81,10 @@ pub enum CliCommand {
     /// List and verify the receipts that nodes sign after erasing a purged key
     #[command(subcommand)]
     Erasure(erasure::ErasureSubcommand),
+    /// Keep keys and access in a file, and apply it with one approval
+    ///
+    /// A key, key ring or instance that the manifest leaves out is never deleted, and a setting keeps its value.
+    Manifest(crate::manifest::ManifestArgs),
     /// Manage email and webhook notifications
     #[command(subcommand)]
     Notify(events::NotifySubcommand),

@@ -10,7 +10,7 @@ use conclave_client::v1;
 use conclave_client::v1::add_subscription_request::To;
 use conclave_conventions::exit;
 use conclave_formats::token::find_webhook_secret;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -104,28 +104,13 @@ fn request(
     let AddSubscriptionArgs { name, webhook, secret_file, chat, email, events } = args;
     let to = match (webhook.zip(secret_file), chat, email) {
         (Some((url, file)), _, _) => {
-            let next = "create a secret: echo whsec_$(openssl rand -base64 32)";
-            let secret = find_webhook_secret(&text_file::read(&file)?)
-                .map_err(|error| text_file::invalid(&file, error, next))?
-                .to_string();
-            Some(To::Webhook(v1::Webhook { url, secret, chat: false }))
+            Some(To::Webhook(v1::Webhook { url, secret: read_secret(&file)?, chat: false }))
         }
-        (_, Some(file), _) => {
-            let only_word = |text: &str| {
-                let url = Some(text.trim())
-                    .filter(|url| url.starts_with("http") && !url.contains(char::is_whitespace));
-                url.map(str::to_owned).ok_or(())
-            };
-            let text = text_file::read(&file)?;
-            let url = text.parse_exact(only_word).map_err(|()| {
-                text_file::invalid(
-                    &file,
-                    text.missing("URL"),
-                    "save only the webhook's URL in the file",
-                )
-            })?;
-            Some(To::Webhook(v1::Webhook { url, secret: String::new(), chat: true }))
-        }
+        (_, Some(file), _) => Some(To::Webhook(v1::Webhook {
+            url: read_url(&file)?,
+            secret: String::new(),
+            chat: true,
+        })),
         (_, _, Some(address)) => Some(To::Email(address)),
         _ => None,
     };
@@ -133,6 +118,26 @@ fn request(
         narrowing::typed_or_warn(globals, "the subscription is your own").unwrap_or_default();
     let (request_id, instance) = (globals.request_id(), instance.to_owned());
     Ok(v1::AddSubscriptionRequest { request_id, name, to, events, instance })
+}
+
+/// Reads the signing secret of a webhook.
+pub(crate) fn read_secret(file: &Path) -> Result<String, CliError> {
+    let next = "create a secret: echo whsec_$(openssl rand -base64 32)";
+    let secret = find_webhook_secret(&text_file::read(file)?);
+    Ok(secret.map_err(|error| text_file::invalid(file, error, next))?.to_string())
+}
+
+/// Reads the URL of a webhook.
+pub(crate) fn read_url(file: &Path) -> Result<String, CliError> {
+    let only_word = |text: &str| {
+        let url = Some(text.trim())
+            .filter(|url| url.starts_with("http") && !url.contains(char::is_whitespace));
+        url.map(str::to_owned).ok_or(())
+    };
+    let text = text_file::read(file)?;
+    text.parse_exact(only_word).map_err(|()| {
+        text_file::invalid(file, text.missing("URL"), "save only the webhook's URL in the file")
+    })
 }
 
 fn tested(name: &str, answer: &v1::TestSubscriptionAnswer) -> CommandOutput {

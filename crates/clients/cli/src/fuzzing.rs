@@ -40,6 +40,11 @@ pub fn cluster_file(path: &Path) -> bool {
     })
 }
 
+/// Reads a manifest, and hashes it.
+pub fn manifest(path: &Path) -> bool {
+    crate::manifest::ManifestFiles::read_for(path, None).map(|files| files.digest()).is_ok()
+}
+
 /// Parses a bundle of `setup install`.
 pub fn host_bundle(bytes: &[u8]) -> bool {
     let text = conclave_formats::text::InputText::decode(bytes);

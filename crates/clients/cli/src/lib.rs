@@ -33,6 +33,7 @@ pub mod program;
 
 mod audit;
 mod crypto;
+mod manifest;
 mod migrate;
 pub mod offline;
 mod operator;
@@ -42,6 +43,7 @@ mod setup;
 mod status;
 #[cfg(test)]
 mod tests;
+mod toml_file;
 
 pub use access::signing_key_file::generate_signing_key;
 pub use approvals::policy::approval_presets;

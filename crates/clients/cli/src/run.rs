@@ -169,6 +169,7 @@ pub(crate) async fn dispatch(
         CliCommand::Principal(verb) => principal::run(verb, globals).await,
         CliCommand::Audit(verb) => audit::run(verb, globals).await,
         CliCommand::Erasure(verb) => crate::erasure::run(verb, globals).await,
+        CliCommand::Manifest(args) => crate::manifest::run(args, globals).await,
         CliCommand::Notify(verb) => events::run(verb, globals).await,
         CliCommand::Issuer(verb) => issuer::run(verb, globals).await,
         CliCommand::Token(verb) => token::run(verb, globals).await,

@@ -24,7 +24,7 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-const PROTOS: [&str; 11] = [
+const PROTOS: [&str; 12] = [
     "conclave/v1/keys.proto",
     "conclave/v1/instances.proto",
     "conclave/v1/crypto.proto",
@@ -33,6 +33,7 @@ const PROTOS: [&str; 11] = [
     "conclave/v1/approvals.proto",
     "conclave/v1/audit.proto",
     "conclave/v1/events.proto",
+    "conclave/v1/manifests.proto",
     "conclave/v1/watch.proto",
     "conclave/v1/bench.proto",
     "peer/v1/peer.proto",

@@ -2,7 +2,7 @@
 
 use super::caller::{Caller, CredentialRef};
 use super::credentials;
-use super::grant::Subject;
+use super::grant::{Scope, Subject};
 use super::login::{Login, LoginKind};
 use super::model::{BindingRecord, PrincipalRecord, SessionConstraints, TokenRecord};
 use super::resource::Resource;
@@ -123,6 +123,8 @@ pub(super) enum RightsInEffect {
     Administrator,
     /// Those of an Administrator, to request [a role for itself](crate::approvals::own_role).
     AskingForRole,
+    /// Those of every role that changes something, on this scope. See [`stand_in`].
+    StandIn(Scope),
 }
 
 impl RightsInEffect {
@@ -149,6 +151,14 @@ impl Authenticated {
     /// Returns the same caller with the right to request a role for itself.
     pub(crate) fn asking_for_role(&self) -> Self {
         Self { rights: RightsInEffect::AskingForRole, ..self.clone() }
+    }
+
+    /// Returns the same caller with another of its credentials.
+    pub(crate) fn showing(self, credential: CredentialRef) -> Self {
+        Self {
+            caller: Caller::Principal { principal: self.caller.principal(), credential },
+            ..self
+        }
     }
 
     pub(crate) fn is_asking_for_role(&self) -> bool {
@@ -264,6 +274,18 @@ pub(crate) fn on_behalf(
     groups.extend(asserted.iter().filter(|_| is_person).cloned());
     let caller = Caller::Principal { principal, credential: CredentialRef::Approval(approval) };
     Ok(Authenticated { caller, session: None, groups, rights })
+}
+
+/// Returns a caller that can make every change within `scope`. It stands in for the approvers of a manifest in dry runs.
+pub(crate) fn stand_in(scope: Scope) -> Authenticated {
+    let credential = CredentialRef::Approval(ApprovalId(uuid::Uuid::nil()));
+    let caller = Caller::Principal { principal: PrincipalId(uuid::Uuid::max()), credential };
+    Authenticated {
+        caller,
+        session: None,
+        groups: BTreeSet::new(),
+        rights: RightsInEffect::StandIn(scope),
+    }
 }
 
 /// Checks that a credential is valid for `principal`. Returns the session if it is a session token.

@@ -296,6 +296,11 @@ impl HeldRoles {
                 bound.bindings.insert((Role::Administrator, Scope::Cluster, None));
                 bound
             }
+            RightsInEffect::StandIn(scope) => {
+                let roles = [Role::Administrator, Role::Manager, Role::Operator];
+                bound.bindings.extend(roles.map(|role| (role, scope, None)));
+                bound
+            }
         }
     }
 

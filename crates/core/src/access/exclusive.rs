@@ -76,7 +76,7 @@ impl<'a> Exclusion<'a> {
             !self.who.is_service() || matches!(it.kind, EntitlementKind::Issuer(_))
         };
         found.retain(|it| {
-            is_from_outside(it) && it.index >= self.since && !self.accepted.contains(&it.index)
+            is_from_outside(it) && it.index > self.since && !self.accepted.contains(&it.index)
         });
         found
     }

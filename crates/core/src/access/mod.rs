@@ -45,7 +45,7 @@ pub(crate) mod commands;
 
 pub use audit_credential::audit_credential;
 pub use authentication::{AccessLookup, Authenticated, authenticate};
-pub(crate) use authentication::{is_unrevoked, on_behalf};
+pub(crate) use authentication::{is_unrevoked, on_behalf, stand_in};
 pub(crate) use authorization::CHECKED_BY_NODE;
 pub use authorization::{Authorized, ContextCheck, HeldRoles, authorize, authorize_in_context};
 pub use resource::Resource;

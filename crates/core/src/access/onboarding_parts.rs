@@ -10,13 +10,14 @@ use crate::machine::command::{
 use uuid::Uuid;
 
 impl Command {
-    /// The commands for which an onboarding stands, or else the command itself.
+    /// The commands for which an onboarding or a manifest stands, or else the command itself.
     pub fn access_parts(&self) -> Vec<Self> {
         match self {
             Self::OnboardPrincipal(onboarding) => onboarding.parts(),
             Self::OnboardTeam(team) => {
                 team.people.iter().flat_map(OnboardPrincipal::parts).collect()
             }
+            Self::ApplyManifest(manifest) => manifest.parts.clone(),
             other => vec![other.clone()],
         }
     }

@@ -59,11 +59,14 @@ pub enum Role {
     /// Has the permissions of Manager, except for using and exporting keys.
     #[n(15)]
     KeyAdmin = 15,
+    /// Compares manifests with the cluster and proposes them, and nothing else. Meant for a pipeline.
+    #[n(16)]
+    Proposer = 16,
 }
 
 impl Role {
     /// All roles.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Reader,
         Self::ReaderPlus,
         Self::Writer,
@@ -80,16 +83,22 @@ impl Role {
         Self::Verifier,
         Self::Rotator,
         Self::KeyAdmin,
+        Self::Proposer,
     ];
 
-    /// Whether the role is for one job, and otherwise only lets its holder find keys. No approval policy names one.
+    /// Whether the role is for one job, and otherwise only lets its holder find keys.
     pub fn is_narrow(self) -> bool {
         (Self::Viewer..=Self::Rotator).contains(&self)
     }
 
+    /// Whether an approval policy can name the role.
+    pub fn can_approve(self) -> bool {
+        !self.is_narrow() && self != Self::Proposer
+    }
+
     /// Returns the feature level that introduced this role.
     pub(crate) fn since(self) -> u32 {
-        if self == Self::KeyAdmin { SAFE_DEFAULTS } else { 1 }
+        if self >= Self::KeyAdmin { SAFE_DEFAULTS } else { 1 }
     }
 
     /// Whether this role permits `action`.
@@ -115,7 +124,7 @@ impl Role {
         match scope {
             Scope::Cluster => true,
             Scope::Instance(_) => self != Self::Operator,
-            Scope::Ring(..) | Scope::Key(_) => !self.is_administrative(),
+            Scope::Ring(..) | Scope::Key(_) => !self.is_administrative() && self != Self::Proposer,
         }
     }
 
@@ -207,7 +216,7 @@ actions! {
     /// Decrypt, or recover or derive a shared secret.
     Decrypt = 1: Use, Routine, since 1, [Reader, Decrypter];
     /// Generate random bytes.
-    Random = 2: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator,
+    Random = 2: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator, Proposer,
         Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// Read a key's metadata.
     GetKey = 3: Read, Routine, since 1, [Reader,
@@ -234,7 +243,7 @@ actions! {
     /// Seal the cluster.
     Seal = 13: Change, Routine, since 1, [Administrator];
     /// Read the full status.
-    Status = 14: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator,
+    Status = 14: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator, Proposer,
         Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// Request the deletion of a key, or skip the rest of its grace period.
     DeleteKey = 15: Change, Destructive, since 1, [Manager];
@@ -283,6 +292,8 @@ actions! {
     Sign = 36: Use, Routine, since SIGNING, [Reader, Signer];
     /// Verify a signature or a MAC, or get a public key.
     Verify = 37: Use, Routine, since SIGNING, [Reader, Verifier];
+    /// Compare a manifest with the cluster, and propose it. That changes nothing until approvers make the changes.
+    Propose = 38: Read, Routine, since SAFE_DEFAULTS, [Proposer];
 }
 
 /// A row of the permission matrix.
@@ -406,6 +417,7 @@ impl Action {
             Self::SyncKey => "repeating a key's notification",
             Self::Sign => "signing or making MACs",
             Self::Verify => "verifying or reading public keys",
+            Self::Propose => "proposing manifests",
         }
     }
 }

@@ -45,9 +45,14 @@ impl AcceptedEntitlements {
     pub(super) fn by(state: &State<'_>, need: &PolicyInForce, who: PrincipalId) -> Self {
         let upgraded_at = state.machine().acceptances_since;
         let from = match (need.source, upgraded_at) {
-            (ApprovalPolicySource::BuiltIn, _) | (_, None) => u64::MAX,
+            (ApprovalPolicySource::BuiltIn | ApprovalPolicySource::Proposal, _) | (_, None) => {
+                u64::MAX
+            }
             // Before the upgrade, commands that granted entitlements needed the policy's approval themselves.
-            (_, Some(upgraded_at)) => need.policy.set_at.unwrap_or(upgraded_at),
+            // A manifest can set a policy together with its approvers, so the policy's own log entry counts as before.
+            (_, Some(upgraded_at)) => {
+                need.policy.set_at.map_or(upgraded_at, |at| at.saturating_add(1))
+            }
         };
         let instance = Resource::of_scope(state, need.place).instance();
         let exclusive_since = instance.and_then(|id| state.exclusive_since(id));
@@ -94,7 +99,7 @@ impl AcceptedEntitlements {
     }
 
     fn has(&self, entitlement: &Entitlement, from: u64) -> bool {
-        let from = self.exclusive_since.map_or(from, |since| since.min(from));
+        let from = self.exclusive_since.map_or(from, |since| since.saturating_add(1).min(from));
         entitlement.index < from || self.indexes.contains(&entitlement.index)
     }
 }

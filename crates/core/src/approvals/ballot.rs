@@ -11,12 +11,12 @@ use super::requirements::{
     ApprovalPolicySource, PolicyInForce, bindings_with_groups, needs_acceptance,
 };
 use super::signing::SigningKey;
-use crate::access::Resource;
 use crate::access::caller::CredentialRef;
 use crate::access::grant::Subject;
 use crate::access::model::{BindingRecord, PrincipalRecord};
 use crate::access::restriction::Rights;
 use crate::access::roles::Action;
+use crate::access::{HeldRoles, Resource};
 use crate::state::State;
 use crate::time::EntryTime;
 
@@ -45,6 +45,37 @@ pub(super) enum Validity {
 impl Ballot<'_> {
     /// An approver needs the policy's role, and must have had it before the request.
     pub(super) fn as_approver(self, need: &PolicyInForce) -> Validity {
+        if need.is_of_proposal() {
+            let actions = self.guarded_parts(need).map(|action| self.could_make(need, action));
+            return actions.min().unwrap_or(Validity::NoRole);
+        }
+
+        let guarded = || {
+            let implied = self.request.implied.iter().flatten().map(|it| it.action);
+            implied.filter(|action| need.policy.covers(*action)).chain([self.request.action])
+        };
+        self.through_older(need, |rights| {
+            need.policy.is_approver(rights.role)
+                && guarded().all(|action| rights.counts_for(action))
+        })
+    }
+
+    /// Whether the voter could make the parts of a manifest that have this action.
+    pub(super) fn could_make(self, need: &PolicyInForce, action: Action) -> Validity {
+        self.through_older(need, |rights| rights.permits(action))
+    }
+
+    /// The actions of the parts of a manifest that a policy guards.
+    fn guarded_parts(self, need: &PolicyInForce) -> impl Iterator<Item = Action> {
+        self.request.manifest().and_then(|it| it.needs.get(need)).into_iter().flatten().copied()
+    }
+
+    /// The best verdict of the bindings with such rights that the voter had before the request.
+    fn through_older(
+        self,
+        need: &PolicyInForce,
+        qualifies: impl Fn(Rights<'_>) -> bool,
+    ) -> Validity {
         let is_shared = self.credential.is_some_and(|it| it.is_shared_login(self.state));
         if self.who.disabled
             || self.is_barred(need)
@@ -54,18 +85,14 @@ impl Ballot<'_> {
             return Validity::NoRole;
         }
         let on = Resource::of_scope(self.state, need.place);
-        let guarded = || {
-            let implied = self.request.implied.iter().flatten().map(|it| it.action);
-            implied.filter(|action| need.policy.covers(*action)).chain([self.request.action])
-        };
         self.through(need, |binding| {
             let joined_at = match &binding.grant.subject {
                 Subject::Group(group) => self.who.joined_at(group),
                 Subject::Principal(_) => None,
             };
             on.is_in(binding.grant.scope)
-                && need.policy.is_approver(binding.grant.role)
-                && guarded().all(|action| binding.rights().counts_for(action))
+                && qualifies(binding.rights())
+                && (self.request.manifest().is_none() || binding.rights().is_unrestricted())
                 && self.is_older(binding.since)
                 && self.is_older(joined_at)
         })
@@ -76,6 +103,12 @@ impl Ballot<'_> {
         let lacks_login = self.credential.is_some_and(|it| !it.can_vote(self.state));
         if self.is_barred(need) || (lacks_login && !self.is_by_key(need)) {
             return Validity::NoRole;
+        }
+        if self.request.is_proposal() {
+            return self.as_approver(need);
+        }
+        if need.source == ApprovalPolicySource::BuiltIn && self.request.manifest().is_some() {
+            return self.as_maker(need);
         }
         if need.source == ApprovalPolicySource::BuiltIn || !needs_acceptance(self.state) {
             return Validity::Counts;
@@ -89,6 +122,10 @@ impl Ballot<'_> {
             return self.as_approver(need);
         }
 
+        if self.request.manifest().is_some() {
+            return self.as_maker(need);
+        }
+
         let on = Resource::of_scope(self.state, self.request.scope);
         let asks_as_approver =
             authority::covers_request(self.state, self.request, self.now.rights_ms());
@@ -100,6 +137,19 @@ impl Ballot<'_> {
                 && implied.all(|action| !need.policy.covers(action) || rights.counts_for(action))
         };
         self.through(need, |it| on.is_in(it.grant.scope) && counts(it.rights()))
+    }
+
+    /// Whether the requester of a manifest has roles of its own for the parts that a policy guards.
+    fn as_maker(self, need: &PolicyInForce) -> Validity {
+        let on = Resource::of_scope(self.state, need.place);
+        let could_request = |action| {
+            self.through(need, |it| {
+                on.is_in(it.grant.scope)
+                    && it.rights().is_unrestricted()
+                    && it.rights().permits(action)
+            })
+        };
+        self.guarded_parts(need).map(could_request).max().unwrap_or(Validity::NoRole)
     }
 
     /// Whether the voter is an approver from `group`.
@@ -146,7 +196,16 @@ impl Ballot<'_> {
     /// A service never counts. Nor does a person who asks for a role, unless only the built-in rule applies.
     fn is_barred(self, need: &PolicyInForce) -> bool {
         let asks = self.request.is_for_own_role() && self.who.id == self.request.requested_by;
-        self.who.is_service() || (asks && need.source != ApprovalPolicySource::BuiltIn)
+        self.who.is_service()
+            || (asks && need.source != ApprovalPolicySource::BuiltIn)
+            || (self.request.manifest().is_some() && !self.sees_request())
+    }
+
+    /// Whether the voter has a role on all that the request covers.
+    fn sees_request(self) -> bool {
+        let held =
+            HeldRoles::bound_to(self.state, self.who.id, &self.who.groups, self.now.rights_ms());
+        held.on(Resource::of_scope(self.state, self.request.scope)).any(|it| it.is_unrestricted())
     }
 
     fn is_usable_login(self, credential: &CredentialRef) -> bool {

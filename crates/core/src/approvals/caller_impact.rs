@@ -17,6 +17,9 @@ pub(crate) fn judge(
     who: &Authenticated,
     command: &Command,
 ) -> (PrivilegeImpact, bool) {
+    if let Command::ApplyManifest(manifest) = command {
+        return super::manifest::judge::judge(step, who, manifest);
+    }
     if let Command::BindRole(BindRole { grant, .. }) = command
         && who.is_asking_for_role()
     {

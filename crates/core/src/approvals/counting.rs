@@ -20,7 +20,7 @@ impl ExemptPolicy {
         let owner = match need.source {
             ApprovalPolicySource::Cluster => Scope::Cluster,
             ApprovalPolicySource::Tenant => Scope::Instance(state.instance_containing(need.place)?),
-            ApprovalPolicySource::BuiltIn => return None,
+            ApprovalPolicySource::BuiltIn | ApprovalPolicySource::Proposal => return None,
         };
         let policy = Some(&need.policy).filter(|it| !it.signing.is_required())?;
         Some(Self { owner, role: policy.role, quorum: policy.quorum })

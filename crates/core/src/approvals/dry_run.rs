@@ -44,6 +44,18 @@ pub(crate) fn rehearse(
     on_overlay(step, work).map(drop)
 }
 
+/// Returns the records that `work` would write, without changing the state.
+pub(super) fn written_by(
+    step: &ApplyContext,
+    work: impl FnOnce(&mut ApplyContext),
+) -> OverlayChanges {
+    let run = on_overlay(step, |rehearsal| {
+        work(rehearsal);
+        Ok(())
+    });
+    run.map(|it| it.changed).unwrap_or_default()
+}
+
 fn on_overlay<T>(
     step: &ApplyContext,
     work: impl FnOnce(&mut ApplyContext) -> Result<T, Refusal>,

@@ -8,6 +8,14 @@ use crate::state::State;
 /// Whether an approval request goes with its key: it holds the key's material or metadata, or is dropped history.
 pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
     let command = request.command();
+    if let Command::ApplyManifest(manifest) = &command {
+        let is_purged = |part: &Command| {
+            let target = part.key().map_or_else(|| part.scope(state), Scope::Key);
+            matches!(target, Scope::Key(id) if state.tombstone(id.0).is_some())
+        };
+        return manifest.parts.iter().any(is_purged);
+    }
+
     let key = match (command.key(), request.scope) {
         (Some(key), _) | (None, Scope::Key(key)) => key,
         (None, _) => return false,
@@ -32,6 +40,7 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
         | Command::AddIssuer(_)
         | Command::AddMember(_)
         | Command::AddSubscription(_)
+        | Command::ApplyManifest(_)
         | Command::BindRole(_)
         | Command::CancelDeletion(_)
         | Command::ChangeKeys(_)

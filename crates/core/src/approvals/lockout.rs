@@ -13,6 +13,7 @@ use crate::machine::command::Command;
 use crate::machine::consequences::Consequence;
 use crate::machine::context::{ApplyContext, in_dry_run};
 use crate::machine::outcome::Refusal;
+use crate::seal::rewrap;
 use crate::state::overlay::DryRunOverlay;
 use crate::state::{State, StateMut};
 use crate::time::EntryTime;
@@ -44,7 +45,10 @@ pub fn is_possible(command: &Command) -> bool {
     use Action::{BindRole, ManagePrincipals, SetApprovalPolicy};
 
     matches!(command.action(), Some(ManagePrincipals | BindRole | SetApprovalPolicy))
-        || matches!(command, Command::RevokeCertificate(_) | Command::ConfigureKey(_))
+        || matches!(
+            command,
+            Command::RevokeCertificate(_) | Command::ConfigureKey(_) | Command::ApplyManifest(_)
+        )
 }
 
 /// Returns the lockouts that `command` would cause once it has its approvals. A command that would be refused causes none.
@@ -166,7 +170,7 @@ pub fn caused_by_request(
 ) -> BTreeSet<Lockout> {
     let asserted = request.credential.asserted();
     match access::on_behalf(state, request.requested_by, request.id, &asserted) {
-        Ok(requester) => caused_by(state, now, &requester, &request.command()),
+        Ok(requester) => caused_by(state, now, &requester, &rewrap::command_of(state, request)),
         Err(_) => BTreeSet::new(),
     }
 }

@@ -17,6 +17,7 @@
 
 // Layer: records
 pub mod entitlement;
+mod in_force;
 pub mod policy;
 pub mod policy_fact;
 pub(crate) mod privilege_impact;
@@ -45,6 +46,7 @@ pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;
 pub(crate) mod key_setup;
 pub mod lockout;
+pub mod manifest;
 pub(crate) mod new_request;
 pub mod own_role;
 pub(crate) mod preconditions;

@@ -4,13 +4,16 @@ use super::policy::ApprovalQuorum;
 use super::request_record::{ApprovalRecord, ApprovalState};
 use super::request_state::{basis, derive_id, end};
 use super::requirements::{ApprovalCheckInput, PolicyInForce};
-use super::{preconditions, removal, repeated, votes};
+use super::{PrivilegeImpact, manifest, preconditions, removal, repeated, votes};
 use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
 use crate::ids::ApprovalId;
 use crate::keys::history::EventKind;
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, Refusal};
+use std::collections::BTreeSet;
 
 /// Creates an approval request and returns its id. Reuses the principal's open request for the same command.
 pub(crate) fn ask(
@@ -45,6 +48,11 @@ pub(crate) fn ask(
     }) {
         return Ok(found.id);
     }
+    let before = match guarded.stake {
+        PrivilegeImpact::Manifest(_) => make_room_for_manifest(step, before, guarded.scope, needs)?,
+        _ => before,
+    };
+    let state = step.read();
     if before.len() >= limits::APPROVALS_PER_PRINCIPAL {
         let is_over =
             |found: &&ApprovalRecord| found.state_at(&state, step.time.approvals_ms()).is_over();
@@ -82,6 +90,7 @@ pub(crate) fn ask(
         accepted: step.accepted.stored(),
         counts_people: step.has_safe_defaults().then_some(true),
         uses: None,
+        unmade: unmade(guarded.stake),
         bulk: None,
         reason: None,
         implied: Some(guarded.implied.to_vec()).filter(|implied| !implied.is_empty()),
@@ -94,6 +103,29 @@ pub(crate) fn ask(
     let about = step.key.clone();
     step.announce(about.as_ref(), EventKind::ApprovalWaits { approval: record.id });
     Ok(record.id)
+}
+
+/// Archives the requester's closed manifests, which are too large to be read with each new request. Returns the other requests.
+fn make_room_for_manifest(
+    step: &mut ApplyContext,
+    requests: Vec<ApprovalRecord>,
+    scope: Scope,
+    needs: &[PolicyInForce],
+) -> Result<Vec<ApprovalRecord>, Refusal> {
+    let (closed, kept): (Vec<_>, Vec<_>) = requests.into_iter().partition(|it| {
+        it.manifest().is_some() && it.state_at(&step.read(), step.time.approvals_ms()).is_over()
+    });
+    let open = kept.iter().filter(|it| it.manifest().is_some()).count();
+    manifest::request::check(step, scope, needs, open)?;
+
+    closed.into_iter().for_each(|request| make_room(step, request));
+    Ok(kept)
+}
+
+/// Before the first vote, no part of a proposal has a maker.
+fn unmade(stake: &PrivilegeImpact) -> Option<BTreeSet<Action>> {
+    let PrivilegeImpact::Manifest(impact) = stake else { return None };
+    impact.needs.iter().find(|(need, _)| need.is_of_proposal()).map(|(_, actions)| actions.clone())
 }
 
 /// Takes a closed request out of its requester's recent ones.

@@ -63,6 +63,7 @@ pub(super) fn unmet(step: &ApplyContext, command: &Command) -> Option<Preconditi
         | Command::AddIssuer(_)
         | Command::AddMember(_)
         | Command::AddSubscription(_)
+        | Command::ApplyManifest(_)
         | Command::BindRole(_)
         | Command::CancelDeletion(_)
         | Command::ChangeKeys(_)

@@ -1,5 +1,6 @@
 //! The privilege impact of a command: how it could weaken or bypass approval policies.
 
+use super::manifest::model::ManifestImpact;
 use super::policy::ApprovalPolicy;
 use crate::access::grant::{Scope, Subject};
 use crate::access::roles::{Action, Role};
@@ -66,6 +67,9 @@ pub enum PrivilegeImpact {
     /// The caller asks for this role in this scope [for itself](super::own_role).
     #[n(14)]
     OwnRole(#[n(0)] Role, #[n(1)] Scope),
+    /// The command applies a [manifest](super::manifest).
+    #[n(15)]
+    Manifest(#[n(0)] Box<ManifestImpact>),
 }
 
 impl PrivilegeImpact {

@@ -8,9 +8,12 @@ use super::request_record::{ApprovalRecord, ApprovalState};
 use super::request_state::derive_id;
 use super::unchanged;
 use crate::access::{self, Authenticated};
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::events::model::NotificationDestination;
 use crate::ids::{ApprovalId, PrincipalId, RequestId};
 use crate::machine::command::{
-    Algorithm, ChangeSites, Command, CreateKey, NewExpiry, WrappedMaterial, never_waits,
+    AddSubscription, Algorithm, ChangeSites, Command, CreateKey, NewExpiry, WrappedMaterial,
+    never_waits,
 };
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{Effect, Outcome};
@@ -86,7 +89,10 @@ pub(crate) fn already_done(
     command: &Command,
 ) -> Option<Effect> {
     if step.machine.feature_level() < feature_levels::REPEATED_CALLS
-        || matches!(command, Command::UseKey(_) | Command::ChangeKeys(_))
+        || matches!(
+            command,
+            Command::UseKey(_) | Command::ChangeKeys(_) | Command::ApplyManifest(_)
+        )
     {
         return None;
     }
@@ -167,6 +173,7 @@ fn uncollected(state: &State<'_>, request: &ApprovalRecord) -> Option<Effect> {
         | Command::AddIssuer(_)
         | Command::AddMember(_)
         | Command::AddSubscription(_)
+        | Command::ApplyManifest(_)
         | Command::BindRole(_)
         | Command::CancelDeletion(_)
         | Command::ChangeKeys(_)
@@ -302,6 +309,7 @@ fn expiry_ms(command: &mut Command) -> Option<&mut u64> {
         | Command::AddIssuer(_)
         | Command::AddMember(_)
         | Command::AddSubscription(_)
+        | Command::ApplyManifest(_)
         | Command::CancelDeletion(_)
         | Command::ChangeKeys(_)
         | Command::ChangeMember(_)
@@ -419,6 +427,17 @@ fn without_generated(mut command: Command) -> Command {
         Command::OnboardPrincipal(onboard) => onboard.seed = Uuid::nil(),
         Command::OnboardTeam(team) => team.people.iter_mut().for_each(|it| it.seed = Uuid::nil()),
         Command::CreateRing(create) => create.id.0 = Uuid::nil(),
+        // Nothing here shows whether the URL of a webhook is the same.
+        Command::ApplyManifest(manifest) if manifest.parts.iter().any(has_webhook) => {}
+        // The parts refer to each other's IDs. They follow from the manifest and from what it touches, which voids a request
+        // if it changes.
+        Command::ApplyManifest(manifest) => {
+            let mut form = CanonicalHasher::new("conclave repeated manifest v1");
+            for part in manifest.parts.drain(..) {
+                form.text(part.name());
+            }
+            manifest.digest = form.bytes(&manifest.digest).finish();
+        }
         Command::ChangeSites(_)
         | Command::PutAccessDocument(_)
         | Command::AcceptApprovers(_)
@@ -490,4 +509,14 @@ fn without_generated(mut command: Command) -> Command {
         | never_waits!() => {}
     }
     command
+}
+
+fn has_webhook(part: &Command) -> bool {
+    matches!(
+        part,
+        Command::AddSubscription(AddSubscription {
+            to: NotificationDestination::Webhook { .. },
+            ..
+        })
+    )
 }

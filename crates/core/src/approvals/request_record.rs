@@ -1,6 +1,7 @@
 //! The stored form of an approval request.
 
 use super::bulk::model::BulkProgress;
+use super::manifest::model::ManifestImpact;
 use super::policy::ApprovalQuorum;
 use super::privilege_impact::{ImpliedAction, PrivilegeImpact};
 use super::signing::ApproverSignature;
@@ -16,6 +17,7 @@ use crate::machine::command::Command;
 use crate::machine::consequences::Consequences;
 use crate::machine::outcome::PreconditionProblem;
 use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
 
 /// An approval request: a command that is waiting for approvals, or has finished waiting.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -114,6 +116,9 @@ pub struct ApprovalRecord {
     /// Set once a request for several signatures is granted.
     #[n(30)]
     pub uses: Option<GrantedUses>,
+    /// Set while a [proposed manifest](super::manifest) has parts that none of its approvers could make: their actions.
+    #[n(31)]
+    pub unmade: Option<BTreeSet<Action>>,
 }
 
 /// What remains of a grant for several signatures.
@@ -159,6 +164,16 @@ impl ApprovalRecord {
     /// Whether the requester asks for [a role for itself](super::own_role).
     pub fn is_for_own_role(&self) -> bool {
         matches!(self.stake, PrivilegeImpact::OwnRole(..))
+    }
+
+    /// What the request rests on, if it applies a [manifest](super::manifest).
+    pub fn manifest(&self) -> Option<&ManifestImpact> {
+        if let PrivilegeImpact::Manifest(impact) = &self.stake { Some(impact) } else { None }
+    }
+
+    /// Whether the request is a manifest whose parts run with the rights of its approvers.
+    pub fn is_proposal(&self) -> bool {
+        self.action == Action::Propose
     }
 
     /// Whether anybody but the requester has approved or closed the request.

@@ -1,5 +1,6 @@
 //! The life of an approval request: what it rests on, who sees it, and how it ends.
 
+use super::manifest::request::is_outdated;
 use super::privilege_impact::{ImpliedAction, PrivilegeImpact};
 use super::request_record::{ApprovalRecord, ApprovalState};
 use super::requirements::{ApprovalCheckInput, PolicyInForce, in_force, key_of, needs};
@@ -27,6 +28,7 @@ impl ApprovalRecord {
             _ if now_ms >= self.ends_at_ms() => ApprovalState::Expired,
             _ if !self.has_current_basis(state) => ApprovalState::Void,
             _ if self.predates_stop(state) => ApprovalState::Void,
+            _ if is_outdated(state, self) => ApprovalState::Void,
             // No policy applies any more, so no principal could approve or reject the request.
             _ if self.needs(state).is_empty() => ApprovalState::Void,
             open => open.clone(),
@@ -153,7 +155,8 @@ pub fn is_visible_to(
     let approves = |need: PolicyInForce| on(need.place).any(|it| need.policy.is_approver(it.role));
     let is_concerned = who.caller().principal() == record.requested_by
         || on(record.scope).next().is_some()
-        || record.needs(state).into_iter().any(approves);
+        // A manifest can change more than what one of its policies guards.
+        || (record.manifest().is_none() && record.needs(state).into_iter().any(approves));
     is_concerned && !erased::is_erased(state, record)
 }
 

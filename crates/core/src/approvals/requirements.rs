@@ -1,5 +1,6 @@
 //! Determines which approval policies a command must satisfy.
 
+pub use super::in_force::{ApprovalPolicySource, PolicyInForce};
 use super::own_role;
 use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use super::privilege_impact::{ImpliedAction, PartImpact, PrivilegeImpact};
@@ -12,40 +13,6 @@ use crate::keys::model::KeyRecord;
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
 use crate::state::State;
-
-/// An approval policy that a command must satisfy, with the scope in which it applies.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PolicyInForce {
-    /// The policy.
-    pub policy: ApprovalPolicy,
-    /// The scope in which approvers must hold the policy's role.
-    pub place: Scope,
-    /// The owner of the policy.
-    pub source: ApprovalPolicySource,
-}
-
-/// The owner of the policy in a [`PolicyInForce`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ApprovalPolicySource {
-    /// The cluster-wide policy.
-    Cluster,
-    /// The policy of an instance or a key.
-    Tenant,
-    /// A built-in rule: the command always requires two principals.
-    BuiltIn,
-}
-
-impl PolicyInForce {
-    /// Creates the requirement for the policy that is stored in the scope `place`.
-    pub fn of(place: Scope, policy: ApprovalPolicy) -> Self {
-        let source = if place == Scope::Cluster {
-            ApprovalPolicySource::Cluster
-        } else {
-            ApprovalPolicySource::Tenant
-        };
-        Self { policy, place, source }
-    }
-}
 
 /// How many principals must agree to an action in a scope, the requester included; 0 if no approval is required. The
 /// [`PrivilegeImpact`] of a command can require more.
@@ -62,6 +29,9 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         return Vec::new();
     }
     let ApprovalCheckInput { action, scope, stake, implied, takes_two } = command;
+    if let PrivilegeImpact::Manifest(impact) = stake {
+        return impact.needs.keys().cloned().collect();
+    }
     let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
     needs.retain(|need| need.policy.covers(action) || evades(stake, need));
     if action == Action::ManagePrincipals {
@@ -83,6 +53,7 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         | PrivilegeImpact::Material
         | PrivilegeImpact::Alias
         | PrivilegeImpact::Like(_)
+        | PrivilegeImpact::Manifest(_)
         | PrivilegeImpact::RolesOnNewKey(_)
         | PrivilegeImpact::Promise => {}
         PrivilegeImpact::ListedKeys(policies) => {

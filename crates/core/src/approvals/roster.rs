@@ -53,7 +53,19 @@ impl<'a> ApproverRoster<'a> {
 
     /// How many approvers a cluster or instance policy lacks. Each needs an accepted role and login credential.
     pub fn shortfall(&self, need: &PolicyInForce) -> usize {
-        let able: BTreeSet<_> = self.voters(need).into_iter().map(|it| it.principal).collect();
+        self.shortfall_among(need, self.voters(need))
+    }
+
+    /// Like [`Self::shortfall`], and counts only those who have some role on the whole cluster.
+    pub(super) fn shortfall_of_central_staff(&self, need: &PolicyInForce) -> usize {
+        let central = self.bindings.get(&Scope::Cluster).map_or(&[][..], Vec::as_slice);
+        let mut voters = self.voters(need);
+        voters.retain(|voter| central.iter().any(|(id, _)| *id == voter.principal));
+        self.shortfall_among(need, voters)
+    }
+
+    fn shortfall_among(&self, need: &PolicyInForce, voters: Vec<Voter>) -> usize {
+        let able: BTreeSet<_> = voters.into_iter().map(|it| it.principal).collect();
         let mut tally = Tally::default();
         for who in able.iter().filter_map(|id| self.principals.get(id)) {
             tally.add(who.id, groups_of(self.state, need, who));

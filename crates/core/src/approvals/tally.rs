@@ -106,6 +106,13 @@ impl Ballot<'_> {
             })
         };
         let gains = |need: &PolicyInForce| {
+            if need.is_of_proposal() {
+                return request
+                    .unmade
+                    .iter()
+                    .flatten()
+                    .any(|it| self.could_make(need, *it) == Validity::Counts);
+            }
             let groups = required_groups(state, request, need);
             let mut tally = Tally::of(state, now, request, need);
             let before = tally.missing(need, &groups);
@@ -120,10 +127,32 @@ impl Ballot<'_> {
 impl ApprovalRecord {
     /// The largest number of votes that any applicable policy still lacks; `None` if no policy applies any more.
     pub fn missing_votes(&self, state: &State<'_>, now: EntryTime) -> Option<usize> {
-        let missing = |need: &PolicyInForce| {
-            Tally::of(state, now, self, need).missing(need, &required_groups(state, self, need))
+        self.needs(state).iter().map(|need| self.missing_under(state, now, need)).max()
+    }
+
+    pub(super) fn missing_under(
+        &self,
+        state: &State<'_>,
+        now: EntryTime,
+        need: &PolicyInForce,
+    ) -> usize {
+        if need.is_of_proposal() {
+            return self.unmade.is_some().into();
+        }
+        Tally::of(state, now, self, need).missing(need, &required_groups(state, self, need))
+    }
+
+    /// Whether a vote that was cast still counts for any policy.
+    pub(super) fn counts_vote(&self, state: &State<'_>, now: EntryTime, vote: &Approval) -> bool {
+        let Approval { principal, signature, credential, .. } = vote;
+        let counts = |who: PrincipalRecord| {
+            let (credential, key) =
+                (Some(credential), signature.as_ref().map(ApproverSignature::key));
+            let ballot = Ballot { state, now, request: self, who: &who, credential, key };
+            self.needs(state).iter().any(|need| ballot.as_approver(need) == Validity::Counts)
         };
-        self.needs(state).iter().map(missing).max()
+        access::is_unrevoked(state, *principal, credential)
+            && state.principal(*principal).is_some_and(counts)
     }
 
     /// Whether the requester counts for any policy that accepts it: by its request, or by signing where that is required.
@@ -132,6 +161,10 @@ impl ApprovalRecord {
             let credential = Some(&self.credential);
             let ballot = Ballot { state, now, request: self, who: &who, credential, key: None };
             let mut needs = self.needs(state);
+            // Without a policy, a proposal takes its proposer and one approver.
+            if needs.iter().all(PolicyInForce::is_of_proposal) && self.is_proposal() {
+                return true;
+            }
             if needs.iter().any(|need| need.policy.signing.is_required()) {
                 needs.retain(|need| {
                     who.signing_keys().any(|key| need.policy.signing.accepts(Some(key)))

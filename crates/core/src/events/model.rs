@@ -139,3 +139,12 @@ pub struct NotifiedAlarm {
     #[n(1)]
     pub over: bool,
 }
+
+impl NotificationDestination {
+    pub(crate) fn wrapped_mut(&mut self) -> Option<&mut WrappedMaterial> {
+        match self {
+            Self::Webhook { wrapped, .. } => Some(wrapped),
+            Self::Mail(_) => None,
+        }
+    }
+}

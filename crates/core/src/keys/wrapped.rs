@@ -51,6 +51,9 @@ pub enum WrappedRecordKind {
     /// Access keys, between subscriptions and import parameters.
     #[n(4)]
     AccessKeys,
+    /// The parts of waiting manifests, between approval requests and subscriptions.
+    #[n(5)]
+    ManifestParts,
 }
 
 /// The position of a rewrap among the records that contain wrapped secrets.

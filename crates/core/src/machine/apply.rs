@@ -61,6 +61,7 @@ pub fn apply(
         accepted: entry.proposal.accepted.unwrap_or_default(),
         reason: entry.proposal.reason.as_deref(),
         salt: entry.proposal.proof.as_ref().map(|proof| &proof.signature[..]),
+        source: entry.proposal.source,
         held_event: None,
         held_history: None,
         result_facts: Default::default(),

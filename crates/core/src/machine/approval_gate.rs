@@ -8,6 +8,7 @@ use super::permission::permit_widening;
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use crate::access::{self, Authenticated, Resource};
 use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage, UNCHANGED};
+use crate::approvals::manifest::{self, marks};
 use crate::approvals::removal::authority;
 use crate::approvals::{
     self, ApprovalCheckInput, ApprovalRecord, ApprovalState, ImpliedAction, accepted_approvers,
@@ -20,6 +21,7 @@ use crate::mutants::Mutant;
 use crate::seal::rewrap;
 use crate::{codec, feature_levels, keys};
 use conclave_formats::Reason;
+use std::borrow::Cow;
 
 /// If the command needs approvals, creates an approval request for it, unless it has nothing left to do. Returns `None` if
 /// the command is to be applied now.
@@ -78,8 +80,9 @@ pub(super) fn hold_for_approval(
     }
 
     // Approvers are not asked about a command that would fail anyway.
-    let encoded =
-        codec::encode(approvals::several_uses(command, &needs).as_ref().unwrap_or(command));
+    let requested =
+        approvals::several_uses(command, &needs).map_or(Cow::Borrowed(command), Cow::Owned);
+    let encoded = codec::encode(&*manifest::request::without_secrets(requested));
     let would_work = approvals::dry_run_command(step, who, rules);
     // A key use takes place on a node. Its approval is a grant, which the same command consumes when it is sent again.
     if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
@@ -221,8 +224,8 @@ pub(crate) fn execute_as_requester(
 
     step.approved_by = record.approvers();
     step.accepted = record.accepted.unwrap_or_default();
-    let applied =
-        lockout::keep_administrator(step, &who, command).and_then(|()| rules.apply(step, &who));
+    let applied = lockout::keep_administrator(step, &who, command)
+        .and_then(|()| marks::apply(step, &who, command));
     step.approval = None;
 
     let effect = applied?;

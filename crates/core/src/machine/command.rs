@@ -1,6 +1,7 @@
 //! The list of commands. Each subject's `commands` folder defines their fields, and has one file with the rules of each.
 //! Ids and wrapped key material arrive inside the command, so applying it is deterministic.
 
+pub use super::manifest_command::ApplyManifest;
 pub use crate::access::commands::*;
 pub use crate::access::grant::{DocumentId, DocumentKind, Grant, Scope, Subject};
 pub use crate::approvals::commands::*;
@@ -44,6 +45,13 @@ macro_rules! commands {
         impl CommandKind {
             /// All kinds.
             pub const ALL: &[CommandKind] = &[$(CommandKind::$name,)*];
+
+            /// The number in the log.
+            pub(crate) fn number(self) -> u32 {
+                match self {
+                    $(Self::$name => $number,)*
+                }
+            }
         }
 
         impl Command {
@@ -184,6 +192,7 @@ commands! {
     110 = RecordDestroyedDisk since 16,
     111 = OnboardTeam since 16,
     112 = SetRingDefaults since 16,
+    113 = ApplyManifest since 16,
 }
 
 /// Matches the commands that need no role, and those of custodians and of the cluster. No approval policy applies to them.

@@ -48,6 +48,7 @@ command_names! {
     AdmitMember
     AnchorAudit
     AnnounceDeadlines
+    ApplyManifest
     Approve
     AttestErasure
     BindRole

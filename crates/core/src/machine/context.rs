@@ -37,6 +37,8 @@ pub(crate) struct ApplyContext<'s, 'r> {
     pub(crate) reason: Option<&'s str>,
     /// The node's signature of the proposal. No record or response holds it, so it can salt a hash of guessable text.
     pub(crate) salt: Option<&'s [u8]>,
+    /// The address from which the caller has sent the command.
+    pub(crate) source: Option<std::net::IpAddr>,
     /// The newest event, which is held back to share a record with the command's audit record.
     pub(crate) held_event: Option<HeldEvent>,
     /// A history entry that is held back likewise.
@@ -219,6 +221,7 @@ pub(crate) fn in_dry_run<T>(
         accepted: Consequences::ALL,
         reason: None,
         salt: None,
+        source: None,
         held_event: None,
         held_history: None,
         result_facts: Default::default(),

@@ -6,6 +6,7 @@ use super::context::ApplyContext;
 use super::outcome::{Effect, Refusal};
 use super::permission::{permit, permit_widening};
 use crate::access::Authenticated;
+use crate::approvals::manifest::{self, marks};
 use crate::approvals::removal::authority;
 use crate::approvals::{bulk, lockout, own_role};
 use crate::events::access_changes;
@@ -41,12 +42,13 @@ pub(crate) fn execute(
     if let Some(effect) = hold_for_approval(step, who, &bulk::without_list(command), &permitted)? {
         if let Effect::Waits { approval } = effect {
             bulk::store_list(step, approval, command);
+            manifest::request::store_secrets(step, approval, command);
         }
         return Ok(effect);
     }
 
     permitted?;
-    match rules.apply(step, who)? {
+    match marks::apply(step, who, command)? {
         // The last vote runs the command in the same entry, so that nothing can change in between.
         Effect::Approval { approval, complete: true } => execute_approved(step, approval),
         effect => {

@@ -12,6 +12,7 @@ pub mod command;
 pub mod command_name;
 pub mod consequences;
 pub(crate) mod declaration;
+mod manifest_command;
 pub mod model;
 pub mod outcome;
 

@@ -116,6 +116,7 @@ impl ForceNewClusterParams {
             accepted: Default::default(),
             reason: None,
             salt: None,
+            source: None,
             held_event: None,
             held_history: None,
             result_facts: Default::default(),

@@ -434,6 +434,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::Usage
         | Table::KeyUsers
         | Table::KeyUsersByDay
+        | Table::SecretParts
+        | Table::Marks
         | Table::LastUses
         | Table::CredentialUses
         | Table::Erasures

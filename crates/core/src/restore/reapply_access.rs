@@ -11,6 +11,7 @@ use crate::access::issuers::IssuerRecord;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Action;
 use crate::access::{HeldRoles, Resource, document_change, principal_helpers};
+use crate::approvals::manifest::marks::Access;
 use crate::events::model::SubscriptionRecord;
 use crate::ids::{PrincipalId, RecipientId};
 use crate::machine::context::ApplyContext;
@@ -81,6 +82,8 @@ pub(super) fn binding(
     let mut binding: BindingRecord = decode_record(value);
     if merge.is_removed(Table::Bindings, key) {
         step.state.delete_binding(&binding.grant);
+        let instance = step.read().instance_containing(binding.grant.scope);
+        Access::Binding(&binding.grant).mark(step, instance);
         return merge.count(ReappliedChange::Roles);
     }
     if let Some(LedgerFact::Binding { until_ms, restriction }) = merge.fact(Table::Bindings, key) {
@@ -92,6 +95,10 @@ pub(super) fn binding(
         };
         let until_ms = earlier(binding.until_ms, until_ms);
         let narrowed = BindingRecord { until_ms, restriction, ..binding.clone() };
+        if narrowed != binding {
+            let instance = step.read().instance_containing(binding.grant.scope);
+            Access::Binding(&binding.grant).mark(step, instance);
+        }
         merge.set(ReappliedChange::Roles, &mut binding, narrowed);
         step.state.put_binding(&binding);
     }
@@ -134,6 +141,7 @@ pub(super) fn issuer(
     let is_same = merge.fact(Table::Issuers, key) == Some(ledger_fact::issuer(&issuer));
     if merge.ledger.is_some() && !is_same && !issuer.removed {
         merge.name(RestoreProblem::IssuerReplaced, issuer.name.clone(), None);
+        Access::Issuer(&issuer.name).mark(step, None);
         step.state.put_issuer(&IssuerRecord { keys: None, removed: true, ..issuer });
         merge.count(ReappliedChange::Issuers);
     }
@@ -166,6 +174,9 @@ pub(super) fn principal(
         if suspended == Some(true) {
             merge.set(ReappliedChange::SuspendedPrincipals, &mut principal.suspended, suspended);
         }
+        for group in &principal.groups - &groups {
+            Access::Membership(principal.id, &group).mark(step, None);
+        }
         merge.set(ReappliedChange::Groups, &mut principal.groups, groups);
         if let Some(joined) = &mut principal.joined {
             joined.retain(|group, _| principal.groups.contains(group));
@@ -173,6 +184,7 @@ pub(super) fn principal(
         let ids = principal.credentials().map(|credential| credential.id());
         for id in ids.filter(|id| !credentials.contains(id)).collect::<Vec<_>>() {
             principal_helpers::remove_credential(step.state, &mut principal, &id);
+            Access::Credential(&id).mark(step, principal.instance);
             merge.count(ReappliedChange::Credentials);
         }
         let mut later_pins = credentials.iter().filter(|id| id.starts_with(PIN_PREFIX));

@@ -162,6 +162,8 @@ pub(crate) fn open_request(step: &ApplyContext, id: ApprovalId) -> Result<Approv
     let state = step.read();
     let request = state.approval(id).ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
     match request.state_at(&state, step.time.approvals_ms()) {
+        // Custodians replace votes, but have no rights with which the parts of a proposal could run.
+        ApprovalState::Open if request.is_proposal() => Err(Refusal::WrongCaller),
         ApprovalState::Open => Ok(request),
         over => Err(Refusal::ApprovalOver { state: over.name().to_owned() }),
     }

@@ -3,13 +3,14 @@
 
 use crate::access::model::TokenRecord;
 use crate::approvals::ApprovalRecord;
-use crate::events::model::{NotificationDestination, SubscriptionRecord};
+use crate::approvals::manifest::request::with_secrets;
+use crate::events::model::SubscriptionRecord;
 use crate::ids::{ImportId, InstanceId, KeyId, RecipientId, TokenId};
 use crate::instances::model::ImportParams;
 use crate::keys::model::VersionRecord;
 use crate::keys::wrapped::WrappedMaterial;
 pub use crate::keys::wrapped::{RewrapCursor, WrappedRecordKind};
-use crate::machine::command::Command;
+use crate::machine::command::{ApplyManifest, Command};
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
 use crate::state::record_store::Table;
@@ -40,6 +41,7 @@ pub struct RewrapCandidate {
 
 enum SecretBearingRecord {
     Approval(Box<ApprovalRecord>),
+    Part(Box<Command>),
     Subscription(SubscriptionRecord),
     Token(Box<TokenRecord>),
     Import(ImportParams),
@@ -53,8 +55,17 @@ pub fn page(
 ) -> (Vec<RewrapCandidate>, Option<RewrapCursor>) {
     let (table, then, read): (_, _, fn(&[u8]) -> SecretBearingRecord) = match cursor.among {
         WrappedRecordKind::Approvals => {
-            (Table::Approvals, Some(WrappedRecordKind::Subscriptions), |it| {
+            let then = match state.machine().feature_level() >= feature_levels::SAFE_DEFAULTS {
+                true => WrappedRecordKind::ManifestParts,
+                false => WrappedRecordKind::Subscriptions,
+            };
+            (Table::Approvals, Some(then), |it| {
                 SecretBearingRecord::Approval(Box::new(decode_record(it)))
+            })
+        }
+        WrappedRecordKind::ManifestParts => {
+            (Table::SecretParts, Some(WrappedRecordKind::Subscriptions), |it| {
+                SecretBearingRecord::Part(Box::new(decode_record(it)))
             })
         }
         WrappedRecordKind::Subscriptions => {
@@ -104,6 +115,7 @@ impl RewrapCandidate {
     ) -> Option<(WrappedSecretOwner, WrappedMaterial)> {
         let secret = match &self.record {
             SecretBearingRecord::Approval(request) => in_request(state, request),
+            SecretBearingRecord::Part(part) => secret_of(state, (**part).clone()),
             SecretBearingRecord::Subscription(it) => {
                 Some((WrappedSecretOwner::Webhook(it.id), it.to.clone().wrapped_mut()?.clone()))
             }
@@ -126,6 +138,12 @@ impl RewrapCandidate {
         match self.record {
             SecretBearingRecord::Approval(request) => {
                 step.state.put_approval(&ApprovalRecord { rewrapped: Some(wrapped), ..*request });
+            }
+            SecretBearingRecord::Part(mut part) => {
+                if let Some(old) = ApplyManifest::secret_of(&mut part) {
+                    *old = wrapped;
+                }
+                step.state.put(Table::SecretParts, &self.key, &*part);
             }
             SecretBearingRecord::Subscription(mut subscription) => {
                 if let Some(old) = subscription.to.wrapped_mut() {
@@ -166,13 +184,31 @@ pub fn in_request(
     if request.state.is_over() {
         return None;
     }
-    in_command(state, &mut command_of(state, request))
-        .map(|(place, wrapped)| (place, wrapped.clone()))
+    request.manifest().is_none().then(|| secret_of(state, command_of(state, request)))?
+}
+
+/// Like [`in_request`], with the secrets that are stored beside the request of a manifest.
+pub(crate) fn all_in_request(
+    state: &State<'_>,
+    request: &ApprovalRecord,
+) -> Vec<(WrappedSecretOwner, WrappedMaterial)> {
+    let parts = state.secret_parts(request.id).into_iter();
+    parts.filter_map(|(_, part)| secret_of(state, part)).chain(in_request(state, request)).collect()
+}
+
+fn secret_of(
+    state: &State<'_>,
+    mut command: Command,
+) -> Option<(WrappedSecretOwner, WrappedMaterial)> {
+    in_command(state, &mut command).map(|(place, wrapped)| (place, wrapped.clone()))
 }
 
 /// Returns an approval request's command, with its secret replaced by the rewrapped copy if there is one.
 pub(crate) fn command_of(state: &State<'_>, request: &ApprovalRecord) -> Command {
     let mut command = request.command();
+    if let Command::ApplyManifest(manifest) = command {
+        return Command::ApplyManifest(with_secrets(state, request.id, manifest));
+    }
     if let Some(rewrapped) = &request.rewrapped
         && let Some((_, wrapped)) = in_command(state, &mut command)
     {
@@ -206,11 +242,13 @@ fn version(state: &State<'_>, key: KeyId, version: u32) -> Option<WrappedSecretO
     Some(WrappedSecretOwner::Version(key, version, state.key(key)?.algorithm))
 }
 
-impl NotificationDestination {
-    fn wrapped_mut(&mut self) -> Option<&mut WrappedMaterial> {
-        match self {
-            Self::Webhook { wrapped, .. } => Some(wrapped),
-            Self::Mail(_) => None,
+impl ApplyManifest {
+    /// Returns the wrapped secret of a part that has one.
+    pub fn secret_of(part: &mut Command) -> Option<&mut WrappedMaterial> {
+        match part {
+            Command::CreateKey(create) => Some(&mut create.material),
+            Command::AddSubscription(add) => add.to.wrapped_mut(),
+            _ => None,
         }
     }
 }

@@ -18,6 +18,7 @@ mod credentials;
 mod deleted_objects;
 mod erasure;
 pub(crate) mod key_users;
+mod manifests;
 pub mod objects;
 pub(crate) mod overlay;
 pub(crate) mod requests;

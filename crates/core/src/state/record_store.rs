@@ -147,6 +147,10 @@ crate::named_enum::named_enum! {
     /// Day (u32 big endian), instance id, principal id, first part of the key in `KeyUsers` (16 bytes each) -> nothing.
     /// Without the last part -> how many counts these have.
     KeyUsersByDay = 61 => "key_users_by_day",
+    /// Approval id (16 bytes), position (u32 big endian) -> a part of a waiting manifest that has a wrapped secret.
+    SecretParts = 62 => "secret_parts",
+    /// Owner, hash (16 bytes each) -> the mark of revoked access or of a key's name. The owner alone -> how many it has.
+    Marks = 63 => "marks",
 }
 
 impl Table {

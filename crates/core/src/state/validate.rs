@@ -12,6 +12,7 @@ use crate::access::last_use::CredentialUseRecord;
 use crate::access::login::LoginRevocations;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::approvals::bulk::model::BulkKeysRecord;
+use crate::approvals::manifest::model::Mark;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::request_record::ApprovalRecord;
 use crate::audit::model::AuditRecord;
@@ -30,6 +31,7 @@ use crate::keys::object::deleted::DeletedObject;
 use crate::keys::usage_counts::{LastUse, UsageRecord};
 use crate::keys::usage_coverage::UsageCoverage;
 use crate::keys::wrapped_import::FirstImport;
+use crate::machine::command::Command;
 use crate::machine::model::{IdempotencySummary, MachineRecord, RequestSegment};
 use crate::membership::{ActualMembers, MembersRecord};
 use crate::restore::origin_record::OriginRecord;
@@ -84,6 +86,9 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::ImportFingerprints => key.len() == 24 && is::<FirstImport>(value),
         Table::KeyUsers => key.len() == 36 && is::<DailyCounts>(value),
         Table::KeyUsersByDay => key.len() == 52 || key.len() == 36 && is::<UsedAllowance>(value),
+        Table::SecretParts => key.len() == 20 && is::<Command>(value),
+        Table::Marks if is_id => is::<u64>(value),
+        Table::Marks => key.len() == 32 && is::<Mark>(value),
         Table::Usage => is::<UsageRecord>(value),
         Table::CredentialUses => is_text && is::<CredentialUseRecord>(value),
         Table::LastUses => is::<LastUse>(value),

@@ -229,6 +229,9 @@ impl StateMut<'_> {
             self.0.put(Table::ApprovalsOf, &requester_index_key(record), Vec::new());
         }
         self.index_bulk_request(record);
+        if record.state.is_over() {
+            self.delete_secret_parts(record);
+        }
     }
 
     /// Removes an approval request and its index entries.
@@ -240,6 +243,7 @@ impl StateMut<'_> {
             None => self.0.delete(Table::ApprovalsOf, &requester_index_key(record)),
         }
         self.delete_bulk_request(record);
+        self.delete_secret_parts(record);
     }
 
     fn move_approval(&mut self, record: &ApprovalRecord, after: Option<u64>) {

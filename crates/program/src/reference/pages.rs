@@ -28,12 +28,13 @@ An option that a command cannot honor, such as `--instance` on `audit export`, i
 [Instances](../../guide/instances.md#limit-a-command-to-an-instance) describes what `--instance` does in each command.
 ";
 
-const EXIT_CODES: [(u8, &str); 6] = [
+const EXIT_CODES: [(u8, &str); 7] = [
     (exit::DONE, "The command succeeded."),
     (exit::REFUSED, "The command was rejected or failed."),
     (exit::USAGE, "The command line or the configuration is invalid. Nothing was sent."),
     (exit::UNAVAILABLE, "The cluster is unavailable, or the outcome of a change is unknown."),
     (exit::WAITING, "The command is waiting for approval."),
+    (exit::DRIFT, "The cluster differs from the manifest."),
     (exit::INTERRUPTED, "The command was interrupted."),
 ];
 

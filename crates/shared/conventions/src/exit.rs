@@ -12,6 +12,8 @@ pub const USAGE: u8 = 2;
 pub const UNAVAILABLE: u8 = 3;
 /// The command is waiting for approval by other principals.
 pub const WAITING: u8 = 4;
+/// The cluster differs from a manifest.
+pub const DRIFT: u8 = 5;
 /// Ctrl-C or SIGTERM.
 pub const INTERRUPTED: u8 = 130;
 

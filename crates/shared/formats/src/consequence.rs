@@ -60,6 +60,7 @@ consequences! {
     EarlyPurge = 11, "early-purge": "Keys that can still be restored would be purged.";
     ExistingBackups = 12, "existing-backups":
         "The bucket holds the backups of another cluster, and a new cluster would have none of its keys.";
+    UndoneStop = 13, "undone-stop": "A manifest would give back access that somebody has revoked.";
 }
 
 impl Consequence {

@@ -166,3 +166,6 @@ pub const MAX_SAVED_CHAIN: usize = 8 * MAX_CHAIN_BYTES;
 
 /// The size of a report that a node computes for a team, as JSON.
 pub const MAX_INSTANCE_REPORT: usize = 32 << 20;
+
+/// Maximum bytes of a manifest in a gRPC request, which describes far more than it changes.
+pub const MAX_MANIFEST: usize = 8 * 1024 * 1024;

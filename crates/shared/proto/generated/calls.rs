@@ -2224,6 +2224,43 @@ list_subscriptions(ListSubscriptionsRequest) -> ListSubscriptionsAnswer: ListSub
 remove_subscription(RemoveSubscriptionRequest) -> SubscriptionAnswer: RemoveSubscription;
 test_subscription(TestSubscriptionRequest) -> TestSubscriptionAnswer: TestSubscription;
 } }; }
+/// `conclave.v1.Manifests/ExportManifest`.
+#[derive(Clone, Copy, Debug)]
+pub struct ExportManifest;
+impl Rpc for ExportManifest {
+type Request = crate::v1::ExportManifestRequest;
+type Answer = crate::v1::ExportManifestAnswer;
+const PATH: &'static str = "/conclave.v1.Manifests/ExportManifest";
+const EFFECT: Effect = Effect::None;
+const LEVELS: &'static [RequiredLevel] = &[(&[], 16)];
+}
+/// `conclave.v1.Manifests/DiffManifest`.
+#[derive(Clone, Copy, Debug)]
+pub struct DiffManifest;
+impl Rpc for DiffManifest {
+type Request = crate::v1::DiffManifestRequest;
+type Answer = crate::v1::DiffManifestAnswer;
+const PATH: &'static str = "/conclave.v1.Manifests/DiffManifest";
+const EFFECT: Effect = Effect::None;
+const LEVELS: &'static [RequiredLevel] = &[(&[], 16)];
+}
+/// `conclave.v1.Manifests/ApplyManifest`.
+#[derive(Clone, Copy, Debug)]
+pub struct ApplyManifest;
+impl Rpc for ApplyManifest {
+type Request = crate::v1::ApplyManifestRequest;
+type Answer = crate::v1::ApplyManifestAnswer;
+const PATH: &'static str = "/conclave.v1.Manifests/ApplyManifest";
+const EFFECT: Effect = Effect::Change;
+const LEVELS: &'static [RequiredLevel] = &[(&[], 16)];
+}
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
+#[macro_export]
+macro_rules! manifests_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
+export_manifest(ExportManifestRequest) -> ExportManifestAnswer: ExportManifest;
+diff_manifest(DiffManifestRequest) -> DiffManifestAnswer: DiffManifest;
+apply_manifest(ApplyManifestRequest) -> ApplyManifestAnswer: ApplyManifest;
+} }; }
 /// `conclave.v1.Bench/Echo`.
 #[derive(Clone, Copy, Debug)]
 pub struct Echo;
@@ -2275,6 +2312,9 @@ impl Change for crate::v1::AddSubscriptionRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::AliasRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::ApplyManifestRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::ApproveRequest {
@@ -2707,6 +2747,9 @@ add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer: AddSubscription;
 list_subscriptions(ListSubscriptionsRequest) -> ListSubscriptionsAnswer: ListSubscriptions;
 remove_subscription(RemoveSubscriptionRequest) -> SubscriptionAnswer: RemoveSubscription;
 test_subscription(TestSubscriptionRequest) -> TestSubscriptionAnswer: TestSubscription;
+export_manifest(ExportManifestRequest) -> ExportManifestAnswer: ExportManifest;
+diff_manifest(DiffManifestRequest) -> DiffManifestAnswer: DiffManifest;
+apply_manifest(ApplyManifestRequest) -> ApplyManifestAnswer: ApplyManifest;
 } }; }
 /// Another node would start over, so one attempt gets all the time.
 pub const SLOW_CALLS: &[&str] = &["/conclave.v1.Access/SuggestRoles", "/conclave.v1.Keys/CreateImportParams", "/conclave.v1.Keys/RotateKey", "/conclave.v1.Audit/GetInstanceReport"];

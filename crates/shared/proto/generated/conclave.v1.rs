@@ -22156,6 +22156,15 @@ pub struct Approval {
     /// `GetApproval`, while the request is open.
     #[prost(string, tag = "33")]
     pub vote_problem: ::prost::alloc::string::String,
+    /// For a manifest: its changes, most important first. Only `GetApproval` sets this.
+    #[prost(message, repeated, tag = "34")]
+    pub changes: ::prost::alloc::vec::Vec<ManifestChange>,
+    /// The names that those descriptions have for IDs, so that a client can describe the signed command by itself.
+    #[prost(btree_map = "string, string", tag = "35")]
+    pub names: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// What an approver needs to know about the key of a request.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -22376,6 +22385,22 @@ pub struct ApprovalKey {
     /// For a skipped key, the reason in words.
     #[prost(string, tag = "5")]
     pub message: ::prost::alloc::string::String,
+}
+/// One change of a manifest.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestChange {
+    /// Its position in the order in which the changes run, from 0.
+    #[prost(uint32, tag = "1")]
+    pub position: u32,
+    /// "undoes-stop", "irreversible", "new-access", "policy", "removed-access" or "setting".
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// What it does.
+    #[prost(string, tag = "3")]
+    pub description: ::prost::alloc::string::String,
+    /// The revocation that it undoes, or what cannot be undone.
+    #[prost(string, tag = "4")]
+    pub warning: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 pub mod approvals_client {
@@ -25457,6 +25482,823 @@ pub mod events_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "conclave.v1.Events";
     impl<T> tonic::server::NamedService for EventsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportManifestRequest {
+    /// Name of the instance to describe. Default: the whole cluster.
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportManifestAnswer {
+    /// The manifest, without the addresses of webhooks.
+    #[prost(message, optional, tag = "1")]
+    pub manifest: ::core::option::Option<Manifest>,
+    /// The log index of the state that it describes.
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiffManifestRequest {
+    /// The manifest to compare.
+    #[prost(message, optional, tag = "1")]
+    pub manifest: ::core::option::Option<Manifest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiffManifestAnswer {
+    /// What would change.
+    #[prost(message, optional, tag = "1")]
+    pub difference: ::core::option::Option<ManifestDifference>,
+    /// The log index of the state with which the manifest was compared.
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyManifestRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// The manifest to apply.
+    #[prost(message, optional, tag = "2")]
+    pub manifest: ::core::option::Option<Manifest>,
+    /// If one request cannot hold all changes, make those that fit instead of failing.
+    #[prost(bool, tag = "3")]
+    pub first_step: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyManifestAnswer {
+    /// What has changed.
+    #[prost(message, optional, tag = "1")]
+    pub difference: ::core::option::Option<ManifestDifference>,
+    /// The log index of the change, or of the state that needed none.
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+    /// True if this is the stored result of an earlier request with the same ID.
+    #[prost(bool, tag = "3")]
+    pub replayed: bool,
+}
+/// How a manifest differs from the cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ManifestDifference {
+    /// The changes that one request would make, most important first.
+    #[prost(message, repeated, tag = "1")]
+    pub changes: ::prost::alloc::vec::Vec<ManifestChange>,
+    /// True if more changes remain after those.
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+    /// What stays as it is: objects that the manifest omits, and stops that it does not undo. At most 1,000.
+    #[prost(string, repeated, tag = "3")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A description of the cluster or of one instance. A setting that is unset keeps its value.
+///
+/// Key rings, keys and services are named `INSTANCE/NAME`. A scope is "cluster", "instance:NAME", "ring:INSTANCE/NAME",
+/// "key:INSTANCE/NAME" or "key:ID".
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Manifest {
+    /// Name of the only instance that the manifest covers. Default: the whole cluster.
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The scopes in which role bindings that the manifest omits are removed. "cluster" means only the cluster-wide ones.
+    #[prost(string, repeated, tag = "2")]
+    pub owns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The instances.
+    #[prost(message, repeated, tag = "3")]
+    pub instances: ::prost::alloc::vec::Vec<ManifestInstance>,
+    /// The key rings.
+    #[prost(message, repeated, tag = "4")]
+    pub key_rings: ::prost::alloc::vec::Vec<ManifestKeyRing>,
+    /// The keys.
+    #[prost(message, repeated, tag = "5")]
+    pub keys: ::prost::alloc::vec::Vec<ManifestKey>,
+    /// The people and services.
+    #[prost(message, repeated, tag = "6")]
+    pub principals: ::prost::alloc::vec::Vec<ManifestPrincipal>,
+    /// The groups.
+    #[prost(message, repeated, tag = "7")]
+    pub groups: ::prost::alloc::vec::Vec<ManifestGroup>,
+    /// The role bindings other than the `roles` of principals.
+    #[prost(message, repeated, tag = "8")]
+    pub bindings: ::prost::alloc::vec::Vec<ManifestBinding>,
+    /// The issuers.
+    #[prost(message, repeated, tag = "9")]
+    pub issuers: ::prost::alloc::vec::Vec<ManifestIssuer>,
+    /// The approval policies.
+    #[prost(message, repeated, tag = "10")]
+    pub policies: ::prost::alloc::vec::Vec<ManifestPolicy>,
+    /// The subscriptions.
+    #[prost(message, repeated, tag = "11")]
+    pub subscriptions: ::prost::alloc::vec::Vec<ManifestSubscription>,
+    /// The backup schedule.
+    #[prost(message, optional, tag = "12")]
+    pub backups: ::core::option::Option<BackupSchedule>,
+    /// Name of the only cluster for which the manifest is meant. Default: any.
+    #[prost(string, tag = "13")]
+    pub cluster: ::prost::alloc::string::String,
+}
+/// A list that is complete: what it omits is removed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestList {
+    /// The items.
+    #[prost(string, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestInstance {
+    /// Name of the instance.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Its deletion policy.
+    #[prost(message, optional, tag = "2")]
+    pub policy: ::core::option::Option<PolicyChange>,
+    /// Its quota of keys; 0 for the default.
+    #[prost(uint64, optional, tag = "3")]
+    pub keys: ::core::option::Option<u64>,
+    /// Its quota of calls per second; 0 for none.
+    #[prost(uint32, optional, tag = "4")]
+    pub calls_per_second: ::core::option::Option<u32>,
+    /// Its login prefixes.
+    #[prost(message, optional, tag = "5")]
+    pub login_prefixes: ::core::option::Option<ManifestList>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestKeyRing {
+    /// Name of the key ring.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The defaults of its new keys.
+    #[prost(message, optional, tag = "2")]
+    pub defaults: ::core::option::Option<KeyDefaults>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestKey {
+    /// Name of the key. A key that has an `id` needs only `INSTANCE/`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// ID of the key, which must then exist.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// True if the material came from outside, so that the key must exist.
+    #[prost(bool, tag = "3")]
+    pub imported: bool,
+    /// Its algorithm, which cannot change. Default: that of the key ring.
+    #[prost(string, tag = "4")]
+    pub algorithm: ::prost::alloc::string::String,
+    /// Name of its key ring, without the instance.
+    #[prost(string, tag = "5")]
+    pub ring: ::prost::alloc::string::String,
+    /// Its other aliases. None is ever removed.
+    #[prost(string, repeated, tag = "6")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its description.
+    #[prost(string, optional, tag = "7")]
+    pub description: ::core::option::Option<::prost::alloc::string::String>,
+    /// Its labels, each as `NAME=VALUE`.
+    #[prost(message, optional, tag = "8")]
+    pub labels: ::core::option::Option<ManifestList>,
+    /// Whether its material can be exported. Only a new key can gain that, and losing it is permanent.
+    #[prost(bool, optional, tag = "9")]
+    pub exportable: ::core::option::Option<bool>,
+    /// Its rotation period in seconds; 0 for none.
+    #[prost(uint64, optional, tag = "10")]
+    pub rotate_every_s: ::core::option::Option<u64>,
+    /// When it expires; the Unix epoch for never.
+    #[prost(message, optional, tag = "11")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// The most versions that it may have.
+    #[prost(uint32, optional, tag = "12")]
+    pub max_versions: ::core::option::Option<u32>,
+    /// The most uses of each version; 0 for no limit.
+    #[prost(uint64, optional, tag = "13")]
+    pub max_uses: ::core::option::Option<u64>,
+    /// Whether it rotates at that limit, instead of refusing.
+    #[prost(bool, optional, tag = "14")]
+    pub rotates_at_limit: ::core::option::Option<bool>,
+    /// How long clients may cache its data keys, in seconds.
+    #[prost(uint32, optional, tag = "15")]
+    pub max_cache_age_s: ::core::option::Option<u32>,
+    /// The format of locally encrypted messages: 1 or 2.
+    #[prost(uint32, optional, tag = "16")]
+    pub message_format: ::core::option::Option<u32>,
+    /// How long a new version is published before it signs, in seconds.
+    #[prost(uint64, optional, tag = "17")]
+    pub publish_ahead_s: ::core::option::Option<u64>,
+    /// Whether its public keys are served without a credential.
+    #[prost(bool, optional, tag = "18")]
+    pub public_jwks: ::core::option::Option<bool>,
+    /// The `alg` of its JWTs.
+    #[prost(string, tag = "19")]
+    pub jwt_algorithm: ::prost::alloc::string::String,
+    /// Its deletion windows and history setting.
+    #[prost(message, optional, tag = "20")]
+    pub windows: ::core::option::Option<PolicyChange>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestPrincipal {
+    /// Name of the principal.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Its email address; empty for none.
+    #[prost(string, optional, tag = "2")]
+    pub email: ::core::option::Option<::prost::alloc::string::String>,
+    /// Its roles on the whole cluster or, for a service, on its instance.
+    #[prost(message, optional, tag = "3")]
+    pub roles: ::core::option::Option<ManifestList>,
+    /// Its signing keys, each as OpenSSH writes a public key.
+    #[prost(message, optional, tag = "4")]
+    pub signing_keys: ::core::option::Option<ManifestList>,
+    /// Its certificate names, and pinned certificates as `sha256:HEX`.
+    #[prost(message, optional, tag = "5")]
+    pub cert_sans: ::core::option::Option<ManifestList>,
+    /// Its logins, each as `ISSUER:SUBJECT` or `ISSUER:PREFIX*`.
+    #[prost(message, optional, tag = "6")]
+    pub jwt_subjects: ::core::option::Option<ManifestList>,
+    /// Its home rings, at most one for each instance.
+    #[prost(string, repeated, tag = "7")]
+    pub home_rings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestGroup {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Names of its members.
+    #[prost(message, optional, tag = "2")]
+    pub members: ::core::option::Option<ManifestList>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ManifestBinding {
+    /// Name of the role.
+    #[prost(string, tag = "1")]
+    pub role: ::prost::alloc::string::String,
+    /// Name of the principal, unless `group` is set.
+    #[prost(string, tag = "2")]
+    pub principal: ::prost::alloc::string::String,
+    /// Name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// The scope.
+    #[prost(string, tag = "4")]
+    pub scope: ::prost::alloc::string::String,
+    /// When the binding expires; the Unix epoch for never. A binding that has expired is not made again.
+    #[prost(message, optional, tag = "5")]
+    pub until: ::core::option::Option<::prost_types::Timestamp>,
+    /// What the binding permits less than its role; empty for nothing.
+    #[prost(message, optional, tag = "6")]
+    pub restriction: ::core::option::Option<Restriction>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct ManifestIssuer {
+    /// Name of the issuer.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The `iss` of its JWTs.
+    #[prost(string, tag = "2")]
+    pub url: ::prost::alloc::string::String,
+    /// The `aud` of its JWTs.
+    #[prost(string, tag = "3")]
+    pub audience: ::prost::alloc::string::String,
+    /// The algorithms with which it signs.
+    #[prost(string, repeated, tag = "4")]
+    pub algorithms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its public keys as a JSON Web Key Set, if the nodes should not fetch them.
+    #[prost(string, tag = "5")]
+    pub jwks: ::prost::alloc::string::String,
+    /// The client ID for `conclave login`.
+    #[prost(string, tag = "6")]
+    pub login_client_id: ::prost::alloc::string::String,
+    /// The further scopes for `conclave login`.
+    #[prost(string, repeated, tag = "7")]
+    pub login_scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The fields mean the same as in `SetApprovalPolicyRequest`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestPolicy {
+    /// The cluster, an instance or a key.
+    #[prost(string, tag = "1")]
+    pub scope: ::prost::alloc::string::String,
+    /// Name of the preset.
+    #[prost(string, tag = "2")]
+    pub preset: ::prost::alloc::string::String,
+    /// The actions that need approval, instead of a preset.
+    #[prost(string, repeated, tag = "3")]
+    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How many principals must agree.
+    #[prost(uint32, tag = "4")]
+    pub approvers: u32,
+    /// The approvers' role.
+    #[prost(string, tag = "5")]
+    pub role: ::prost::alloc::string::String,
+    /// How long a request stays open, in seconds.
+    #[prost(uint64, tag = "6")]
+    pub life_s: u64,
+    /// Whether approvals must be signed.
+    #[prost(bool, optional, tag = "7")]
+    pub signed: ::core::option::Option<bool>,
+    /// Whether they must be signed with security keys.
+    #[prost(bool, optional, tag = "8")]
+    pub security_keys: ::core::option::Option<bool>,
+    /// The groups that each supply an approver.
+    #[prost(string, repeated, tag = "9")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether an instance's policy is exclusive.
+    #[prost(bool, optional, tag = "10")]
+    pub exclusive: ::core::option::Option<bool>,
+    /// Whether the keys that an instance has get its policy. Default: only if the manifest lists all of them.
+    #[prost(bool, optional, tag = "11")]
+    pub existing_keys: ::core::option::Option<bool>,
+    /// The most signatures that one approval permits.
+    #[prost(uint32, tag = "12")]
+    pub grant_uses: u32,
+    /// For how long it permits them, in seconds.
+    #[prost(uint64, tag = "13")]
+    pub grant_for_s: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManifestSubscription {
+    /// `INSTANCE/NAME` for a team's subscription, or `NAME` for the caller's own.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The email address, unless `webhook` is set.
+    #[prost(string, tag = "2")]
+    pub email: ::prost::alloc::string::String,
+    /// The webhook. Without a URL, that of an existing subscription stays. Ignored when a retry is compared with the original.
+    #[prost(message, optional, tag = "3")]
+    pub webhook: ::core::option::Option<Webhook>,
+    /// The event types to deliver; empty for all.
+    #[prost(message, optional, tag = "4")]
+    pub events: ::core::option::Option<ManifestList>,
+}
+/// Generated client implementations.
+pub mod manifests_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Exports, compares and applies manifests. Each call needs the action `ListAccess` on all that the manifest covers, and
+    /// `ListKeys` for its keys. `Propose` stands for both, except in an export.
+    ///
+    /// An error about one entry has the metadata `entry`, such as "keys\[3\]".
+    #[derive(Debug, Clone)]
+    pub struct ManifestsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ManifestsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ManifestsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ManifestsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ManifestsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Describes what exists. Requires feature level 16.
+        pub async fn export_manifest(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportManifestAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Manifests/ExportManifest",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Manifests", "ExportManifest"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns what `ApplyManifest` would change. Requires feature level 16.
+        pub async fn diff_manifest(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiffManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiffManifestAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Manifests/DiffManifest",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Manifests", "DiffManifest"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes all changes or none, with the approvals that they would need one by one. The request of a caller with the action
+        /// `Propose` always waits, and each change then runs with the rights of an approver. Requires feature level 16.
+        pub async fn apply_manifest(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ApplyManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyManifestAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Manifests/ApplyManifest",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Manifests", "ApplyManifest"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod manifests_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ManifestsServer.
+    #[async_trait]
+    pub trait Manifests: std::marker::Send + std::marker::Sync + 'static {
+        /// Describes what exists. Requires feature level 16.
+        async fn export_manifest(
+            &self,
+            request: tonic::Request<super::ExportManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportManifestAnswer>,
+            tonic::Status,
+        >;
+        /// Returns what `ApplyManifest` would change. Requires feature level 16.
+        async fn diff_manifest(
+            &self,
+            request: tonic::Request<super::DiffManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiffManifestAnswer>,
+            tonic::Status,
+        >;
+        /// Makes all changes or none, with the approvals that they would need one by one. The request of a caller with the action
+        /// `Propose` always waits, and each change then runs with the rights of an approver. Requires feature level 16.
+        async fn apply_manifest(
+            &self,
+            request: tonic::Request<super::ApplyManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyManifestAnswer>,
+            tonic::Status,
+        >;
+    }
+    /// Exports, compares and applies manifests. Each call needs the action `ListAccess` on all that the manifest covers, and
+    /// `ListKeys` for its keys. `Propose` stands for both, except in an export.
+    ///
+    /// An error about one entry has the metadata `entry`, such as "keys\[3\]".
+    #[derive(Debug)]
+    pub struct ManifestsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ManifestsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ManifestsServer<T>
+    where
+        T: Manifests,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/conclave.v1.Manifests/ExportManifest" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportManifestSvc<T: Manifests>(pub Arc<T>);
+                    impl<
+                        T: Manifests,
+                    > tonic::server::UnaryService<super::ExportManifestRequest>
+                    for ExportManifestSvc<T> {
+                        type Response = super::ExportManifestAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportManifestRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Manifests>::export_manifest(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportManifestSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Manifests/DiffManifest" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiffManifestSvc<T: Manifests>(pub Arc<T>);
+                    impl<
+                        T: Manifests,
+                    > tonic::server::UnaryService<super::DiffManifestRequest>
+                    for DiffManifestSvc<T> {
+                        type Response = super::DiffManifestAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiffManifestRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Manifests>::diff_manifest(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiffManifestSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Manifests/ApplyManifest" => {
+                    #[allow(non_camel_case_types)]
+                    struct ApplyManifestSvc<T: Manifests>(pub Arc<T>);
+                    impl<
+                        T: Manifests,
+                    > tonic::server::UnaryService<super::ApplyManifestRequest>
+                    for ApplyManifestSvc<T> {
+                        type Response = super::ApplyManifestAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ApplyManifestRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Manifests>::apply_manifest(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ApplyManifestSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ManifestsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "conclave.v1.Manifests";
+    impl<T> tonic::server::NamedService for ManifestsServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

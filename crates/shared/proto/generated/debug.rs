@@ -911,6 +911,18 @@ impl ::core::fmt::Debug for Webhook {
             .finish_non_exhaustive()
     }
 }
+impl ::core::fmt::Debug for ManifestIssuer {
+    fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+        f.debug_struct("ManifestIssuer")
+            .field("name", &self.r#name)
+            .field("audience", &self.r#audience)
+            .field("algorithms", &self.r#algorithms)
+            .field("jwks", &self.r#jwks)
+            .field("login_client_id", &self.r#login_client_id)
+            .field("login_scopes", &self.r#login_scopes)
+            .finish_non_exhaustive()
+    }
+}
 impl ::core::fmt::Debug for EchoRequest {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         f.debug_struct("EchoRequest")

@@ -25,6 +25,7 @@ mod buffered_body;
 pub mod codec;
 #[cfg(feature = "server")]
 pub mod dispatch;
+mod manifest;
 pub mod rpc;
 mod shown_scope;
 

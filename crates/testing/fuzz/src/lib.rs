@@ -32,7 +32,9 @@ pub use node_files::{identity_files, log_segments, old_records, records, snapsho
 pub use requests::{aws_kms, console, grpc, json, key_protect, kmip, transit};
 pub use secrets::{key_files, key_search, private_keys, shares, tokens};
 pub use ssh::ssh_signatures;
-pub use text::{bundles, cluster_files, configuration, host_bundles, login, receipts, text};
+pub use text::{
+    bundles, cluster_files, configuration, host_bundles, login, manifests, receipts, text,
+};
 
 /// Defines the `main` of a target's program.
 #[macro_export]

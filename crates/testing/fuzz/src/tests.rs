@@ -45,6 +45,6 @@ macro_rules! replays {
 
 replays! {
     audit_exports audit_files aws_kms backups bundles certificates cluster_files configuration connection_prefaces console envelopes grpc
-    host_bundles identity_files json key_files key_protect key_search kmip ledgers log_segments login old_records peer_messages private_keys receipts records
+    host_bundles identity_files json key_files key_protect key_search kmip ledgers log_segments login manifests old_records peer_messages private_keys receipts records
     saved_values shares sigv4 snapshots ssh_signatures streams text tokens transit ttlv unseal_responses vault_responses
 }

@@ -51,6 +51,11 @@ pub fn configuration(input: &[u8]) -> bool {
     config.map_err(|errors| errors.to_string()).is_ok()
 }
 
+/// A manifest.
+pub fn manifests(input: &[u8]) -> bool {
+    conclave_cli::fuzzing::manifest(&Files::new().write("manifest.toml", input))
+}
+
 /// The file of `conclave setup`.
 pub fn cluster_files(input: &[u8]) -> bool {
     conclave_cli::fuzzing::cluster_file(&Files::new().write("cluster.toml", input))

@@ -107,6 +107,12 @@ var levelsByMethod = map[string]fieldLevels{
 
 	"Keys/SetVersionEnabled": {"enabled": 15},
 
+	"Manifests/ApplyManifest": {"": 16},
+
+	"Manifests/DiffManifest": {"": 16},
+
+	"Manifests/ExportManifest": {"": 16},
+
 	"Operator/ApplyLedger": {"": 16},
 
 	"Operator/ConfirmRestore": {"": 15, "nodes": 16, "aheadS": 16},

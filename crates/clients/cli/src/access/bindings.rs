@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 /// The page size with which a whole list is read.
 pub(super) const PAGE: u32 = 1_000;
 
-pub(super) const ROLES: [&str; 16] = [
+pub(super) const ROLES: [&str; 17] = [
     "Viewer",
     "Encrypter",
     "Decrypter",
@@ -26,6 +26,7 @@ pub(super) const ROLES: [&str; 16] = [
     "ReaderPlus",
     "Writer",
     "KeyAdmin",
+    "Proposer",
     "Manager",
     "KeyPurge",
     "Auditor",

@@ -61,7 +61,7 @@ fn next_step(approval: &v1::Approval, must_repeat: bool) -> String {
 }
 
 fn who_approves(approval: &v1::Approval) -> String {
-    let role = &approval.role;
+    let role = if approval.role.is_empty() { "approver" } else { &approval.role };
     let others = |count: u32| match count {
         1 => format!("another {role}"),
         _ => format!("{count} other {role}s"),

@@ -2,6 +2,7 @@
 
 pub(crate) mod advice;
 pub(crate) mod bundle;
+mod changes;
 mod exported;
 mod key_list;
 pub(crate) mod policy;
@@ -63,6 +64,9 @@ pub enum ApprovalSubcommand {
         /// The header parameter `typ` of that JWT [default: JWT]
         #[arg(long, value_name = "TYPE", requires = "claims")]
         typ: Option<String>,
+        /// Fail unless the request was made from this manifest
+        #[arg(long, value_name = "PATH")]
+        manifest: Option<PathBuf>,
     },
     /// Review and approve a request
     ///
@@ -112,7 +116,7 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     let decide =
         |arg: ApprovalIdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
     let is_approved = matches!(verb, ApprovalSubcommand::Approve { .. });
-    let mut shown_keys = None;
+    let (mut shown_keys, mut shown_changes) = (None, String::new());
     let answer = match verb {
         // The only verb that works without a cluster.
         ApprovalSubcommand::Verify { bundle, approval, trust } => {
@@ -123,7 +127,7 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             let requests: Vec<Value> = found.iter().map(request_json).collect();
             return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
         }
-        ApprovalSubcommand::Show { id, bundle, ciphertext, message, claims, typ } => {
+        ApprovalSubcommand::Show { id, bundle, ciphertext, message, claims, typ, manifest } => {
             let answer = client()?.get_approval(&id).await?;
             if let (Some(path), Some(approval)) = (&ciphertext, &answer.approval) {
                 subject::check_ciphertext(approval, path).await?;
@@ -134,7 +138,11 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             if let (Some(path), Some(approval)) = (&message, &answer.approval) {
                 subject::check_message(approval, path).await?;
             }
+            if let (Some(path), Some(approval)) = (&manifest, &answer.approval) {
+                changes::check_manifest(approval, path, globals)?;
+            }
             if let Some(approval) = &answer.approval {
+                shown_changes = changes::text(approval)?;
                 let keys = shown_keys.insert(KeyList::fetch(&client()?, approval).await?);
                 if let Some(path) = &bundle {
                     bundle::write(approval, &keys.ids(), path)?;
@@ -165,13 +173,17 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
 
     let code = if approval.state == "failed" { exit::REFUSED } else { exit::DONE };
     let mut request = request_json(&approval);
+    if !approval.changes.is_empty() {
+        request["changes"] = crate::manifest::changes_json(&approval.changes);
+    }
     if approval.bulk.is_some() {
         request["keys"] = shown_keys.as_ref().map(KeyList::json).unwrap_or_default();
     } else if is_approved && approval.state == "executed" {
         request["outcome"] = outcome(&approval.target, &client()?).await;
     }
     let json = change_json!(answer, "approval_request": request);
-    Ok(CommandOutput::new(json, key_table + &detailed_text(&approval)).with_code(code))
+    Ok(CommandOutput::new(json, shown_changes + &key_table + &detailed_text(&approval))
+        .with_code(code))
 }
 
 async fn list(state: String, globals: &GlobalArgs) -> Result<Vec<v1::Approval>, CliError> {
@@ -317,7 +329,7 @@ fn text(approval: &v1::Approval) -> String {
     };
     let statement = bundle::statement(approval);
     let new_keys = statement.as_ref().map(bundle::new_signing_keys).unwrap_or_default();
-    let exactly = statement.filter(|_| approval.signed);
+    let exactly = statement.filter(|it| approval.signed && command::signed_manifest(it).is_none());
     let granted = (approval.state == "granted").then(|| match approval.bulk {
         Some(_) => advice::next(approval),
         None if subject::is_for_several_signatures(approval) => {

@@ -94,7 +94,8 @@ impl Voter<'_> {
     }
 
     async fn presentation(&self, approval: &v1::Approval) -> Result<String, CliError> {
-        let keys = KeyList::fetch(&self.client, approval).await?.text();
+        let keys =
+            super::changes::text(approval)? + &KeyList::fetch(&self.client, approval).await?.text();
         let act = match self.signer {
             Some(_) => format!("sign: {}", signed_command(approval)?.1),
             None => "approve this request.".to_owned(),

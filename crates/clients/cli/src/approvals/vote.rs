@@ -48,7 +48,8 @@ impl<'a> Voter<'a> {
         self.read_key().await?;
         // The node that has named the request may be an impostor, so the user sees what it really is.
         let notice = format!(
-            "This change needs approval. You are about to sign: {}",
+            "{}This change needs approval. You are about to sign: {}",
+            super::changes::text(approval)?,
             signed_command(approval)?.1
         );
         self.question.ask(&notice).await?;
@@ -105,7 +106,10 @@ pub(super) fn signed_command(
     approval: &v1::Approval,
 ) -> Result<(ApprovalStatement, String), CliError> {
     let statement = bundle::statement(approval).ok_or_else(bundle::missing_statement_error)?;
-    let command = command::describe(&statement).ok_or_else(|| {
+    // The changes of a manifest are listed by themselves.
+    let summary = command::signed_manifest(&statement)
+        .map(|it| it.summary("the cluster") + ", as listed above");
+    let command = summary.or_else(|| command::describe(&statement)).ok_or_else(|| {
         let text = format!(
             "cannot sign request {}: this version of conclave cannot decode its command",
             approval.id

@@ -1,26 +1,17 @@
-//! `conclave audit anchors`: saves the last record of every chain, against which a later export is verified.
+//! `conclave audit export --anchors`: saves the last record of every chain, against which a later export is verified.
 
 use super::{PAGE, nodes_text, record_json};
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{counted, time_json, time_or_empty};
-use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
-use std::path::PathBuf;
+use std::path::Path;
 
-/// Arguments of `audit anchors`.
-#[derive(Debug, Args)]
-pub struct AnchorsArgs {
-    /// File to create. Keep it where the cluster's operators cannot change it
-    #[arg(long, value_name = "FILE")]
-    out: PathBuf,
-}
-
-pub(super) async fn run(args: AnchorsArgs, globals: &GlobalArgs) -> CliResult {
+pub(super) async fn save(out: &Path, globals: &GlobalArgs) -> CliResult {
     // Earlier anchors prove more than these, so they are never replaced.
-    let mut file = OutputFile::create(&args.out, OverwritePolicy::Keep)?;
+    let mut file = OutputFile::create(out, OverwritePolicy::Keep)?;
     let limit = u32::try_from(PAGE).unwrap_or_default();
     let filter = Some(v1::ListAuditRequest { limit, anchors: true, ..Default::default() });
     let request = v1::ReadAuditRequest { filter, from_heads: true, ..Default::default() };
@@ -40,7 +31,7 @@ pub(super) async fn run(args: AnchorsArgs, globals: &GlobalArgs) -> CliResult {
     let last_change = records.iter().rfind(|record| record.node == 0);
     let (seq, at) = last_change.map(|record| (record.seq, record.at)).unwrap_or_default();
     let json = json!({
-        "file": args.out,
+        "file": out,
         "anchors": records.len(),
         "anchored_to": {"record": seq, "at": time_json(at)},
         "missing_nodes": missing_nodes,
@@ -48,7 +39,7 @@ pub(super) async fn run(args: AnchorsArgs, globals: &GlobalArgs) -> CliResult {
     let text = format!(
         "saved {} to {}, up to change record {seq} of {}",
         counted(records.len() as u64, "anchor"),
-        args.out.display(),
+        out.display(),
         time_or_empty(at)
     );
     Ok(CommandOutput::new(json, text).with_code(super::code_of_sources(&missing_nodes, &[])))

@@ -37,10 +37,18 @@ pub struct ExportArgs {
     /// Export only records before this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339)
     #[arg(long = "until", value_name = "TIME", value_parser = parse_time)]
     to: Option<Timestamp>,
+    /// Save only the last record of every hash chain, as one file. Keep it where the cluster's operators cannot change it,
+    /// so that `audit verify` can later show that nothing was removed or rewritten
+    #[arg(long, conflicts_with_all = ["from", "to"])]
+    anchors: bool,
 }
 
 pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
-    let ExportArgs { out, from, to } = args;
+    let ExportArgs { out, from, to, anchors } = args;
+    if anchors {
+        return super::anchors::save(&out, globals).await;
+    }
+
     let filter = v1::ListAuditRequest {
         from: from.map(SinceArg::time),
         before: to,

@@ -41,8 +41,6 @@ pub enum AuditSubcommand {
     /// The export has one file with the changes to the cluster. Uses of keys are in further files, one for each thread
     /// of each node. Each line is one JSON record. Check the export with `conclave audit verify`.
     Export(export::ExportArgs),
-    /// Save the last record of every hash chain, so that `audit verify` can later show that nothing was removed or rewritten
-    Anchors(anchors::AnchorsArgs),
     /// Write a report for an auditor: exceptions, custodians, policies, approvals, access and the key inventory
     ///
     /// The report is one printable page; -o json prints the same data. It covers the whole cluster, unless --instance or
@@ -55,7 +53,7 @@ pub enum AuditSubcommand {
         /// Directory or file to verify
         #[arg(value_name = "PATH")]
         folder: PathBuf,
-        /// A sink's file, or one from `audit anchors`, that was stored elsewhere; without it, records removed from the
+        /// A sink's file, or one from `audit export --anchors`, that was stored elsewhere; without it, records removed from the
         /// end of the log cannot be detected
         #[arg(long, value_name = "FILE")]
         anchors: Option<PathBuf>,
@@ -201,7 +199,6 @@ pub(crate) async fn run(verb: AuditSubcommand, globals: &GlobalArgs) -> CliResul
             let code = if json["ok"] == true { exit::DONE } else { exit::REFUSED };
             Ok(CommandOutput::new(json, text).with_code(code))
         }
-        AuditSubcommand::Anchors(args) => anchors::run(args, globals).await,
         AuditSubcommand::List(args) => list(args, globals).await,
         AuditSubcommand::Tail(args) => tail::run(args, globals).await,
         AuditSubcommand::Export(args) => export::run(args, globals).await,

@@ -38,7 +38,10 @@ const TOP_LEVEL: &[CommandGroup] = &[
         "Access control commands",
         &["principal", "role", "token", "access-key", "issuer", "kmip"],
     ),
-    group("Approval and audit commands", &["policy", "approval", "audit", "erasure", "notify"]),
+    group(
+        "Approval and audit commands",
+        &["manifest", "policy", "approval", "audit", "erasure", "notify"],
+    ),
     group("Cluster commands", &["setup", "server", "operator", "pki", "migrate", "bench"]),
     group("Shell commands", &["completions"]),
 ];

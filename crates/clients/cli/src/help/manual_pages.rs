@@ -46,6 +46,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ),
     ("guide/keys", &["key"]),
     ("guide/laptop#log-in", &["login"]),
+    ("guide/manifests", &["manifest"]),
     ("guide/notifications", &["notify"]),
     ("guide/oidc", &["issuer"]),
     (

@@ -1,7 +1,7 @@
 //! Options that a command uses in only some of its modes. Scripts may pass them, so they cannot be usage errors.
 
 use super::typed::TypedCommand;
-use Condition::{LocalBackup, With, Without};
+use Condition::{LocalBackup, OtherVerb, With, Without};
 
 /// Options that have no effect under a condition. Arguments are named by their clap IDs.
 pub struct Mode {
@@ -18,6 +18,8 @@ enum Condition {
     With(&'static [&'static str]),
     /// None of these arguments is typed.
     Without(&'static [&'static str]),
+    /// The argument `verb` has another value than this.
+    OtherVerb(&'static str),
     /// The backup is not in a bucket.
     LocalBackup,
 }
@@ -88,6 +90,12 @@ pub const MODES: &[Mode] = &[
         condition: With(&["wrapping_key"]),
         ignored: &["instance"],
         explanation: "with --wrapping-key",
+    },
+    Mode {
+        commands: &["manifest"],
+        condition: OtherVerb("apply"),
+        ignored: &["first_step", "reason", "request_id"],
+        explanation: "in export and diff, which change nothing",
     },
     Mode {
         commands: &["operator init"],
@@ -192,6 +200,7 @@ impl Mode {
     pub fn arguments(&self) -> Vec<&'static str> {
         match self.condition {
             With(ids) | Without(ids) => [self.ignored, ids].concat(),
+            OtherVerb(_) => [self.ignored, &["verb"]].concat(),
             LocalBackup => [self.ignored, &["file"]].concat(),
         }
     }
@@ -201,6 +210,7 @@ impl Mode {
             && match self.condition {
                 With(ids) => ids.iter().any(|id| command.has(id)),
                 Without(ids) => !ids.iter().any(|id| command.has(id)),
+                OtherVerb(verb) => command.text("verb") != Some(verb),
                 LocalBackup => !command.text("file").is_some_and(|file| file.starts_with("s3://")),
             }
     }

@@ -71,6 +71,7 @@ fn help_names_what_exists_and_nothing_else() {
             "approval",
             "audit",
             "erasure",
+            "manifest",
             "notify",
             "setup",
             "pki",

@@ -2,12 +2,13 @@
 
 use super::OnboardPrincipal;
 use crate::access::credentials::Credential;
-use crate::access::onboarding::{NewHome, NewRole, Newcomer};
+use crate::access::onboarding::{NewRole, Newcomer};
 use crate::access::services;
-use crate::approvals::description::{self, NameResolver};
+use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::NameResolver;
+use crate::approvals::description::parts::NewNames;
+use crate::approvals::manifest::marks;
 use crate::approvals::privilege_impact::PartImpact;
-use crate::approvals::{self, PrivilegeImpact};
-use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::machine::command::Command;
 use crate::machine::prelude::*;
 use crate::machine::{parts, permission};
@@ -47,10 +48,7 @@ impl CommandRules for OnboardPrincipal {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        // A part depends on those before it, so only a dry run shows whether all of them succeed.
-        let whole = CommandName::OnboardPrincipal;
-        approvals::rehearse(step, |step| self.run_parts(step, who, whole))?;
-        self.run_parts(step, who, whole)?;
+        parts::all_or_none(step, &|step| self.run_parts(step, who, CommandName::OnboardPrincipal))?;
         Ok(Effect::Principal(self.principal_id()))
     }
 
@@ -77,16 +75,9 @@ impl CommandRules for OnboardPrincipal {
         );
 
         record.text(&|words| {
-            let names = NewNames { onboarding: self, known: words.names };
-            let describe = |part: &Command| match part {
-                // Its own description would say that the principal has no credential.
-                Command::CreatePrincipal(new) if new.mail.is_none() => {
-                    format!("create the principal {}", new.name)
-                }
-                part => description::describe(part, &names),
-            };
-
-            let mut parts: Vec<_> = self.parts().iter().map(describe).collect();
+            let commands = self.parts();
+            let names = NewNames::of(&commands, words.names);
+            let mut parts: Vec<_> = commands.iter().map(|part| names.describe(part)).collect();
             if let Some(pin) = pin {
                 parts.push(format!(
                     "record that the certificate of {} expires at {}",
@@ -126,23 +117,23 @@ impl OnboardPrincipal {
         }
         LimitKind::Bindings.check(self.roles.len(), limits::ROLES_PER_ONBOARDING)?;
 
-        for part in self.parts() {
-            let rules = part.rules();
+        let all = self.parts();
+        parts::run(step, whole, &all, &mut |step, at| {
+            let (part, rules) = (&all[at], all[at].rules());
             step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
             permission::permit(step, who, rules)?;
             permission::permit_widening(step, who, rules)?;
 
             // Replacing a binding could narrow it, and removals have approval rules of their own.
-            if let Command::BindRole(bind) = &part
+            if let Command::BindRole(bind) = part
                 && let Some(former) = step.read().binding(&bind.grant)
                 && former.is_current(step.time.rights_ms())
             {
                 return Err(Refusal::AlreadyExists { what: ObjectKind::Binding });
             }
 
-            rules.apply(step, who)?;
-            parts::audit(step, whole, &part, None);
-        }
+            marks::apply(step, who, part).map(drop)
+        })?;
 
         if let Some(pin) = &self.pin {
             let mut owner = access::principal_helpers::find(step.state, self.principal_id())?;
@@ -154,39 +145,5 @@ impl OnboardPrincipal {
 
         step.key = None;
         Ok(())
-    }
-}
-
-/// Adds the names of what an onboarding creates, which no state has yet.
-struct NewNames<'a> {
-    onboarding: &'a OnboardPrincipal,
-    known: &'a dyn NameResolver,
-}
-
-impl NameResolver for NewNames<'_> {
-    fn time(&self, at_ms: u64) -> String {
-        self.known.time(at_ms)
-    }
-
-    fn key(&self, id: KeyId) -> String {
-        self.known.key(id)
-    }
-
-    fn instance(&self, id: InstanceId) -> String {
-        self.known.instance(id)
-    }
-
-    fn ring(&self, id: RingId) -> String {
-        match (&self.onboarding.home, self.onboarding.home_ring()) {
-            (Some(NewHome::New(_, name)), Some((_, new))) if new == id => name.clone(),
-            _ => self.known.ring(id),
-        }
-    }
-
-    fn principal(&self, id: PrincipalId) -> String {
-        match &self.onboarding.principal {
-            Newcomer::New { name, .. } if id == self.onboarding.principal_id() => name.clone(),
-            _ => self.known.principal(id),
-        }
     }
 }

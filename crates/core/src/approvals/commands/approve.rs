@@ -2,6 +2,7 @@
 
 use super::Approve;
 use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
+use crate::approvals::manifest::makers;
 use crate::approvals::request_record::{Approval, ApprovalRecord, ApprovalState};
 use crate::approvals::{self, evidence};
 use crate::audit::fact_value::sha256;
@@ -29,6 +30,9 @@ impl CommandRules for Approve {
         }
         check_executable(step, &record)?;
         approvals::check_approval(step, who, &record, self.signature.as_ref())?;
+        if self.signature.is_none() {
+            makers::check_session(step, who, &record)?;
+        }
         approvals::preconditions::check(step, &record)?;
         let credential = who.credential().ok_or(Refusal::WrongCaller)?.clone();
         let signature = self.signature.clone();
@@ -38,6 +42,7 @@ impl CommandRules for Approve {
             signature,
             credential,
         });
+        record.unmade = makers::unmade(step, &record);
         step.state.put_approval(&record);
         evidence::record(step, &record, ApprovalStage::Approved);
 
@@ -75,8 +80,8 @@ pub(crate) fn check_executable(
     if record.command().accepted_jump_ms().is_none() {
         step.check_clock_confirmed()?;
     }
-    match rewrap::in_request(&step.read(), record) {
-        Some((_, wrapped)) => rotation::accept_generation(&seal::confirmed(step.state)?, &wrapped),
-        None => Ok(()),
+    for (_, wrapped) in rewrap::all_in_request(&step.read(), record) {
+        rotation::accept_generation(&seal::confirmed(step.state)?, &wrapped)?;
     }
+    Ok(())
 }

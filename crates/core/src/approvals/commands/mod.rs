@@ -1,6 +1,7 @@
 //! Commands on approval policies and approval requests.
 
 mod accept_approvers;
+mod apply_manifest;
 pub(crate) mod approve;
 mod change_keys;
 mod continue_key_changes;

@@ -7,6 +7,7 @@
 pub(crate) mod format_values;
 mod key_use;
 pub(crate) mod names;
+pub mod parts;
 
 // Layer: state
 pub(crate) mod irreversible;

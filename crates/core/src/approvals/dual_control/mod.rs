@@ -143,6 +143,9 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
             ChangeSites::Prefer(_) | ChangeSites::Drilled(..) | ChangeSites::EndUploads,
         ) => false,
 
+        // Its parts are judged one by one.
+        Command::ApplyManifest(_) => false,
+
         never_waits!() => false,
     }
 }
@@ -171,6 +174,7 @@ pub(super) fn opens_keys(step: &ApplyContext, who: &Authenticated, command: &Com
         | Command::AddIssuer(_)
         | Command::AddMember(_)
         | Command::AddSubscription(_)
+        | Command::ApplyManifest(_)
         | Command::CancelDeletion(_)
         | Command::ChangeKeys(_)
         | Command::ChangeMember(_)

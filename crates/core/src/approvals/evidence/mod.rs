@@ -54,9 +54,7 @@ pub(crate) fn of_part(step: &ApplyContext) -> AuditFacts {
     }
 
     match step.approval.and_then(|id| step.read().approval(id)) {
-        Some(request) => {
-            of_request(step, &request, ApprovalStage::Part).with_approvers(&step.approved_by)
-        }
+        Some(request) => of_request(step, &request, ApprovalStage::Part),
         None => {
             AuditFacts::default().and_some(facts::JUSTIFICATION, step.reason.map(facts::bounded))
         }

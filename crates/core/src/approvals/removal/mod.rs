@@ -47,6 +47,11 @@ pub(crate) fn is_permanent(state: &State<'_>, principal: PrincipalId, now_ms: u6
     }
 }
 
+/// Whether a command only takes rights away, and there are any to take.
+pub(super) fn takes_away(state: &State<'_>, command: &Command) -> bool {
+    Removal::of(state, command).is_some_and(|removal| !removal.is_done(state))
+}
+
 /// Whether a command only takes rights away, and takes them from a member of `group`.
 pub(super) fn affects_group(state: &State<'_>, command: &Command, group: &str) -> bool {
     Removal::of(state, command).is_some_and(|removal| {

@@ -58,6 +58,7 @@ impl<'a> Removal<'a> {
             | Command::AddIssuer(_)
             | Command::AddMember(_)
             | Command::AddSubscription(_)
+            | Command::ApplyManifest(_)
             | Command::CancelDeletion(_)
             | Command::ChangeKeys(_)
             | Command::ChangeMember(_)

@@ -73,6 +73,8 @@ impl CommandRules for DeleteInstance {
             ReappliedChange::PurgedKeys,
             ReappliedChange::DeletedRings,
             ReappliedChange::ImportParams,
+            ReappliedChange::DisabledPrincipals,
+            ReappliedChange::Recipients,
         ])
     }
 }

@@ -4,9 +4,10 @@ use super::OnboardTeam;
 use crate::access::services;
 use crate::approvals::description::format_values::quoted;
 use crate::approvals::privilege_impact::PartImpact;
-use crate::approvals::{self, PrivilegeImpact, description};
+use crate::approvals::{PrivilegeImpact, description};
 use crate::machine::command::Command;
 use crate::machine::outcome::TeamProblem;
+use crate::machine::parts;
 use crate::machine::prelude::*;
 use crate::{instances, limits};
 
@@ -33,8 +34,7 @@ impl CommandRules for OnboardTeam {
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         LimitKind::People.check(self.people.len(), limits::PEOPLE_PER_ONBOARDING)?;
-        approvals::rehearse(step, |step| self.run(step, who))?;
-        self.run(step, who)?;
+        parts::all_or_none(step, &|step| self.run(step, who))?;
         Ok(Effect::Instance(self.instance))
     }
 

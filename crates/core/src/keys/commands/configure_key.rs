@@ -1,7 +1,8 @@
 //! Changing several settings of a key: the parts are approved together, and all or none of them take effect.
 
 use super::{ConfigureKey, NewExpiry, VersionTrim};
-use crate::approvals::{self, ImpliedAction, PartImpact, PrivilegeImpact, description};
+use crate::approvals::description::parts::describe_all;
+use crate::approvals::{self, ImpliedAction, PartImpact, PrivilegeImpact};
 use crate::machine::command::Command;
 use crate::machine::entry::Caller;
 use crate::machine::prelude::*;
@@ -42,12 +43,14 @@ impl CommandRules for ConfigureKey {
         }
         let before = step.key.take().ok_or(NO_KEY)?;
 
-        // A part depends on those before it, so only a dry run shows whether all of them succeed.
-        let rehearsed = approvals::rehearse(step, |rehearsal| {
-            rehearsal.approved_by.clone_from(&step.approved_by);
-            self.run_parts(rehearsal, who)
+        let all = self.parts();
+        let applied = parts::all_or_none(step, &|step| {
+            parts::run(step, CommandName::ConfigureKey, &all, &mut |step, at| {
+                step.key = step.read().key(self.key);
+                all[at].rules().apply(step, who).map(drop)
+            })
         });
-        if let Err(refusal) = rehearsed {
+        if let Err(refusal) = applied {
             if refusal.is_remembered() {
                 let name = CommandName::ConfigureKey.as_str();
                 keys::note_refusal(step, before, name, refusal.reason());
@@ -55,7 +58,6 @@ impl CommandRules for ConfigureKey {
             return Err(refusal);
         }
 
-        self.run_parts(step, who)?;
         step.read().key(self.key).as_ref().map(keys::effect).ok_or(NO_KEY)
     }
 
@@ -98,8 +100,7 @@ impl CommandRules for ConfigureKey {
         );
 
         record.text(&|words| {
-            let describe = |part: &Command| description::describe(part, words.names);
-            let parts: Vec<_> = self.parts().iter().map(describe).collect();
+            let parts = describe_all(&self.parts(), words.names);
             if parts.is_empty() {
                 return format!("leave {} unchanged", words.key(key));
             }
@@ -108,10 +109,7 @@ impl CommandRules for ConfigureKey {
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
-        let of_part = |part: &Command| part.rules().irreversible_effects(effects);
-        let sentences: Vec<_> = self.parts().iter().filter_map(of_part).collect();
-
-        (!sentences.is_empty()).then(|| sentences.join(" "))
+        parts::irreversible_effects(&self.parts(), effects)
     }
 
     fn on_restore(&self) -> RestoreRule {
@@ -148,15 +146,6 @@ impl ConfigureKey {
             Ok(())
         });
         debug_assert!(rehearsed.is_ok(), "the cluster needs no credential");
-    }
-
-    fn run_parts(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<(), Refusal> {
-        for part in self.parts() {
-            step.key = step.read().key(self.key);
-            part.rules().apply(step, who)?;
-            parts::audit(step, CommandName::ConfigureKey, &part, None);
-        }
-        Ok(())
     }
 }
 

@@ -241,7 +241,8 @@ pub(super) fn actions_at_usage_limit(old: &KeyRecord, new: &KeyRecord) -> Vec<Ac
 }
 
 impl UsageLimitChange {
-    fn limit_of(self, key: &KeyRecord, set_at: u64) -> Option<UsageLimit> {
+    /// Returns the limit that `key` would get at the log index `set_at`.
+    pub fn limit_of(self, key: &KeyRecord, set_at: u64) -> Option<UsageLimit> {
         UsageLimit::of(key.algorithm, self.uses, self.rotates || self.uses == 0, set_at)
     }
 }

@@ -273,6 +273,9 @@ pub enum Effect {
     /// Deletions of objects were acknowledged.
     #[n(33)]
     DeletionsAcknowledged,
+    /// A manifest was applied.
+    #[n(34)]
+    Manifest,
     /// The feature level of the cluster was raised.
     #[n(13)]
     FeatureLevel {

@@ -429,6 +429,12 @@ pub enum LimitKind {
     /// People of one onboarding.
     #[n(42)]
     People,
+    /// Changes of one manifest.
+    #[n(43)]
+    ManifestParts,
+    /// Open requests for manifests of one principal.
+    #[n(44)]
+    Manifests,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -472,6 +478,8 @@ impl std::fmt::Display for LimitKind {
             Self::LoginPrefixes => "login prefixes per instance",
             Self::TeamSubscriptions => "subscriptions per instance",
             Self::People => "people per onboarding",
+            Self::ManifestParts => "changes per manifest",
+            Self::Manifests => "waiting manifests per principal; withdraw those that are outdated",
             Self::Networks => "networks per instance",
             Self::Attributes => "attributes per object",
             Self::AttributeBytes => "bytes of attributes per object",

@@ -30,12 +30,20 @@ pub enum TeamProblem {
     #[error("the policy of this instance is exclusive, and has not accepted {0}")]
     #[n(4)]
     NotAccepted(#[n(0)] EntitlementKind),
+    /// A manifest for more than one instance needs the approval of people who may see only theirs.
+    #[error(
+        "the manifest needs the own approvers of the instance {0}, who may not see its other changes"
+    )]
+    #[n(5)]
+    OwnApprovers(#[n(0)] String),
 }
 
 impl TeamProblem {
     pub(super) fn reason(&self) -> Reason {
         match self {
-            Self::OutsideInstance | Self::HasServices => Reason::InvalidArgument,
+            Self::OutsideInstance | Self::HasServices | Self::OwnApprovers(_) => {
+                Reason::InvalidArgument
+            }
             Self::ForeignLogin | Self::NotAccepted(_) => Reason::PermissionDenied,
             Self::PrefixTaken(_) => Reason::AlreadyExists,
         }

@@ -262,7 +262,7 @@ impl SetupPlan {
                 ApprovalQuorum::MOST
             );
             found.add(PlanField::Quorum, &text, "change it, or leave it out");
-        } else if approvers < usize::from(quorum) && !role.is_narrow() {
+        } else if approvers < usize::from(quorum) && role.can_approve() {
             let text = format!(
                 "dual control needs {quorum} approvers with the role {role}, but the plan has {approvers}"
             );
@@ -273,7 +273,7 @@ impl SetupPlan {
             );
         }
 
-        if role.is_narrow() {
+        if !role.can_approve() {
             let text = format!("the role {role} cannot approve requests");
             found.add(PlanField::ApproverRole, &text, "choose KeyAdmin, Manager or Administrator");
         }

@@ -37,6 +37,11 @@ pub(crate) fn of(state: &State<'_>, point: &ViewAndTime, record: &ApprovalRecord
         context.sentences.push("The requester asks for this role for themselves.".to_owned());
     }
 
+    if let Some(actions) = &record.unmade {
+        let heading = "Each change of a proposal runs with the rights of an approver. Actions that no approver has supplied yet";
+        context.add(heading.to_owned(), actions.iter().map(ToString::to_string).collect());
+    }
+
     let needs = record.needs(state);
     let groups: BTreeSet<_> =
         needs.iter().flat_map(|need| need.policy.groups()).map(|it| quoted(it)).collect();
@@ -114,6 +119,17 @@ impl AccessContext<'_> {
             Command::OnboardPrincipal(_) | Command::OnboardTeam(_) => {
                 for part in command.access_parts() {
                     self.add_command(&part);
+                }
+            }
+            // The review shows the roles that a manifest grants, but not those that a new credential or member gets.
+            Command::ApplyManifest(manifest) => {
+                let inherits = |part: &&Command| match part {
+                    Command::AddCredential(add) => self.state.principal(add.principal).is_some(),
+                    Command::SetGroupMember(set) => set.member,
+                    part => matches!(part, Command::AddIssuer(_)),
+                };
+                for part in manifest.parts.iter().filter(inherits).collect::<Vec<_>>() {
+                    self.add_command(part);
                 }
             }
             Command::ConfigureKey(configure) => {

@@ -18,6 +18,13 @@ pub(super) fn description(
     instance: Option<InstanceId>,
 ) -> String {
     let (command, names) = (record.command(), DisplayNameResolver { state, instance });
+    if let Command::ApplyManifest(manifest) = &command {
+        return manifest
+            .summary(&instance.map_or("the cluster".to_owned(), |id| {
+                format!("instance {}", names.instance(id))
+            }));
+    }
+
     let words = describe(&command, &names);
     let after = |ms: u64| names.time(record.requested_at_ms.saturating_add(ms));
     let keys_of = |instance| counted(state.counts(instance).keys.iter().sum(), "key");
@@ -109,9 +116,9 @@ pub(crate) fn of_cluster_command(
 }
 
 /// Resolves ids to display names from the state. A deleted object is shown by its id.
-struct DisplayNameResolver<'a> {
-    state: &'a State<'a>,
-    instance: Option<InstanceId>,
+pub(super) struct DisplayNameResolver<'a> {
+    pub(super) state: &'a State<'a>,
+    pub(super) instance: Option<InstanceId>,
 }
 
 impl NameResolver for DisplayNameResolver<'_> {

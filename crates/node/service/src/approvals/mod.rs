@@ -7,4 +7,5 @@ pub(crate) mod confirmation;
 pub mod custodian_review;
 pub mod local_encryption;
 mod lockout;
+pub mod manifest;
 pub mod render;

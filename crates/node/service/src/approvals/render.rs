@@ -119,6 +119,8 @@ pub fn approval(
         bulk: bulk_progress(record),
         key_details: None,
         context: Vec::new(),
+        changes: Vec::new(),
+        names: Default::default(),
         credential_problem: String::new(),
         vote_problem: String::new(),
         requested_by: name_of(view, record.requested_by),
@@ -133,7 +135,10 @@ pub fn approval(
             .then(|| record.missing_votes(state, point.now).unwrap_or_default() as u32),
         recovered_at: record.recovered_at_ms.map(timestamp),
         digest: statement.as_ref().map_or_else(String::new, |it| hex(&it.digest())),
-        role: needs.first().map_or_else(String::new, |need| need.policy.role.to_string()),
+        role: needs
+            .iter()
+            .find(|need| !need.is_of_proposal())
+            .map_or_else(String::new, |need| need.policy.role.to_string()),
         statement: statement.map(|statement| v1::Statement {
             keyspace: statement.keyspace.to_string(),
             command: statement.command,
@@ -236,7 +241,13 @@ pub fn detailed(
         context.extend(crate::keys::holders::of_request(state, record, point));
     }
 
-    v1::Approval { key_details, context, credential_problem, vote_problem, ..shown }
+    let (changes, names) = match record.command() {
+        Command::ApplyManifest(manifest) => {
+            super::manifest::changes(state, &manifest.parts, is_open.then_some(point.now.at_ms))
+        }
+        _ => Default::default(),
+    };
+    v1::Approval { changes, names, key_details, context, credential_problem, vote_problem, ..shown }
 }
 
 /// Renders the key of an open request, with its recent uses and registrations. Does not check access.

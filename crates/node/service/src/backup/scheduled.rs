@@ -319,12 +319,13 @@ impl BackupManager {
     }
 }
 
-fn render(BackupSchedule { every_ms, keep, folder }: BackupSchedule) -> v1::BackupSchedule {
+/// Converts a schedule to its API message.
+pub fn render(BackupSchedule { every_ms, keep, folder }: BackupSchedule) -> v1::BackupSchedule {
     v1::BackupSchedule { every_s: every_ms / 1_000, keep, folder }
 }
 
 /// Returns the present schedule, or else the default one, with the values that are `given`.
-fn merged(
+pub fn merged(
     given: &v1::BackupSchedule,
     present: Option<BackupSchedule>,
 ) -> Result<BackupSchedule, ApiError> {

@@ -88,7 +88,9 @@ fn of_command(command: CommandName, change: &Change) -> Class {
             Class::Revocation
         }
         OnboardTeam => Class::Grant,
-        OnboardPrincipal | ConfigureKey | ChangeKeys | HideObject => Class::Composite,
+        OnboardPrincipal | ConfigureKey | ChangeKeys | ApplyManifest | HideObject => {
+            Class::Composite
+        }
 
         InitializeSeal => Class::Ceremony(CeremonyKind::Init),
         Seal => Class::Ceremony(CeremonyKind::Seal),

@@ -91,7 +91,8 @@ pub fn read_large(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-fn read_prefix(path: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, FileError> {
+/// Reads at most `most` bytes.
+pub fn read_prefix(path: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let pipes = || PIPES.lock().unwrap_or_else(PoisonError::into_inner);
     let is_stream = is_stream(path);
     if is_stream && let Some(bytes) = pipes().as_ref().and_then(|read| read.get(path)) {

@@ -29,7 +29,8 @@ pub use alteration::{ALTERATION_SAMPLE, LINE_END_HINT, alteration, may_have_line
 pub(crate) use encoded::decode_leading;
 pub use error::InputError;
 pub use file::{
-    FileError, is_dash, is_stdin, is_stream, open, read_bytes, read_large, remember_pipes,
+    FileError, is_dash, is_stdin, is_stream, open, read_bytes, read_large, read_prefix,
+    remember_pipes,
 };
 pub use foreign_key_format::ForeignKeyFormat;
 pub use pasted::typed;

@@ -592,7 +592,8 @@ fn a_binding_needs_an_existing_scope_that_suits_its_role() {
         for role in Role::ALL {
             let answer = s.admin().send(bind(grant_in(scope, role, "bob"), None));
             let only = role == Role::Operator
-                || (role == Role::Administrator && scope != Scope::Instance(shop));
+                || (matches!(role, Role::Administrator | Role::Proposer)
+                    && scope != Scope::Instance(shop));
             assert_eq!(answer.err(), only.then_some(Refusal::RoleScope { role }), "{scope:?}");
         }
     }

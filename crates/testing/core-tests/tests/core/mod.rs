@@ -55,6 +55,7 @@ mod layered_records;
 mod lifecycle;
 mod lockouts;
 mod lone_attacker;
+pub mod manifests;
 mod members;
 mod model_based;
 mod mutants;

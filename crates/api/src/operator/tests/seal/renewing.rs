@@ -72,7 +72,7 @@ async fn all_nodes_crash_after_each_entry_of_a_rekey() {
         cluster.sign(&new, CustodianIntent::NewShare(id)).await.ok();
         cluster.work_for_ms(ENOUGH_MS).await;
         if cluster.quorum.swap(true, Ordering::SeqCst) {
-            assert_eq!(entries - 1, 15, "entries of a rekey");
+            assert_eq!(entries - 1, 16, "entries of a rekey");
             return;
         }
         let is_new = opens(&cluster, &new).await;

@@ -87,7 +87,7 @@ impl Findings {
         let mut lines = vec![
             match is_unanchored {
                 true => "Audit log verification failed: no anchor confirms a change record, so the log may have been rewritten \
-                         or shortened; save anchors with `conclave audit anchors`, and export again."
+                         or shortened; save anchors with `conclave audit export --anchors`, and export again."
                     .to_owned(),
                 false => format!("Audit log intact: {} verified.", counted(changes + uses, "record")),
             },

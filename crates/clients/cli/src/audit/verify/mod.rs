@@ -143,7 +143,7 @@ fn open(path: &Path) -> io::Result<Box<dyn Read + Send>> {
 
 fn unusable(path: &Path, why: &str) -> Error {
     let next = "pass the output of `conclave audit export`, a sink's file or a copy of a node's `audit` directory; \
-                anchors must be a sink's file, or one from `conclave audit anchors`";
+                anchors must be a sink's file, or one from `conclave audit export --anchors`";
     Error::new(Reason::LocalFile, format!("{}: {why}", path.display()), next)
 }
 

@@ -1,9 +1,9 @@
 //! Reads `[auto_unseal]`: the device for which custodians vote by confirming the plan.
 
-use super::findings::Findings;
-use super::section::Section;
 use super::{ClusterFile, values};
 use crate::status::auto_unseal::{DEFAULT_KEY, DEFAULT_PCRS};
+use crate::toml_file::findings::Findings;
+use crate::toml_file::section::Section;
 use conclave_core::seal::auto_unseal::{UnsealDevice, canonical_address};
 use conclave_formats::values::name::choose_by;
 

@@ -1,9 +1,9 @@
 //! Reads the `[[host]]` sections, and checks that the hosts can form a cluster.
 
-use super::findings::Findings;
-use super::lines::child;
-use super::section::Section;
 use super::{ClusterFile, settings, values};
+use crate::toml_file::findings::Findings;
+use crate::toml_file::lines::child;
+use crate::toml_file::section::Section;
 use conclave_crypto::seal::backup_encryption::encrypt_to_all;
 use conclave_formats::limits::MAX_INITIAL_MEMBERS;
 use conclave_formats::values::address::Address;

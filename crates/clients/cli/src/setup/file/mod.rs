@@ -1,25 +1,21 @@
 //! The cluster file: hosts, people and settings in TOML, without any secret. `../cluster.toml` explains its fields.
 //!
-//! Reading continues after a mistake, so that one run reports them all. The rules of the plan are in `conclave-core`,
+//! The rules of the plan are in `conclave-core`,
 //! and those of node settings in `conclave-config`; this module finds the lines to which their problems belong.
 
 mod device;
-mod findings;
 mod hosts;
-mod lines;
 pub(super) mod node_config;
 mod plan;
-mod secrets;
-mod section;
 mod settings;
-mod values;
+pub(crate) mod values;
 
 use crate::error::CliError;
 use crate::io::{output, text_file};
+use crate::toml_file::{self, findings::Findings, section::Section};
 use conclave_core::seal::plan::SetupPlan;
-use findings::Findings;
+use conclave_formats::values::shell::last_argument;
 pub(crate) use hosts::Host;
-use section::Section;
 use std::path::{Path, PathBuf};
 use toml::Table;
 
@@ -52,7 +48,7 @@ impl ClusterFile {
     /// Reads the file, and checks everything but the values of node settings.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
         let (mut file, findings) = Self::parse(path)?;
-        file.warnings = findings.conclude(path)?;
+        file.warnings = conclude(&findings, path)?;
         Ok(file)
     }
 
@@ -61,7 +57,7 @@ impl ClusterFile {
         let (mut file, findings) = Self::parse(path)?;
         node_config::check(&file, &findings);
 
-        file.warnings = findings.conclude(path)?;
+        file.warnings = conclude(&findings, path)?;
         for warning in &file.warnings {
             output::warn(warning);
         }
@@ -80,12 +76,8 @@ impl ClusterFile {
 
     /// Where the findings have a mistake, the file has a default in place of the wrong value.
     fn parse(path: &Path) -> Result<(Self, Findings), CliError> {
-        let text = text_file::read(path)?;
-        secrets::refuse(path, &text)?;
-        let (table, lines) = lines::parse(&text).map_err(|error| {
-            text_file::invalid(path, error, "compare the file with: conclave setup example")
-        })?;
-        let findings = Findings::new(lines);
+        let next = "compare the file with: conclave setup example";
+        let (table, findings) = toml_file::parse(path, &text_file::read(path)?, next)?;
 
         let mut root = Section::root(table, &findings);
         let mut cluster = root.section("cluster");
@@ -110,6 +102,11 @@ impl ClusterFile {
         file.hosts.sort_by_key(|host| host.id);
         Ok((file, findings))
     }
+}
+
+fn conclude(findings: &Findings, path: &Path) -> Result<Vec<String>, CliError> {
+    let name = last_argument(&path.display().to_string());
+    findings.conclude(path, format!("correct the file, and run: conclave setup check {name}"))
 }
 
 fn key_holders(cluster: &mut Section<'_>, plan: &SetupPlan) -> Vec<KeyHolder> {

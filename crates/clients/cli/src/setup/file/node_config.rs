@@ -1,8 +1,8 @@
 //! Derives each node's configuration from the cluster file, and has the node's own code check it.
 
-use super::findings::Findings;
-use super::lines::{ancestors, child};
 use super::{ClusterFile, Host, settings};
+use crate::toml_file::findings::Findings;
+use crate::toml_file::lines::{ancestors, child};
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use toml::{Table, Value};
 

@@ -1,8 +1,8 @@
 //! Reads the plan: the part of the cluster file that the first unseal applies.
 
-use super::findings::Findings;
-use super::section::Section;
 use super::{device, values};
+use crate::toml_file::findings::Findings;
+use crate::toml_file::section::Section;
 use conclave_core::approvals::signing::SigningRule;
 use conclave_core::machine::model::BackupSchedule;
 use conclave_core::seal::plan::{PlanField, PlanProblem, PlannedPerson, PlannedPolicy, SetupPlan};

@@ -1,9 +1,9 @@
 //! Reads `[settings]`, whose fields go into the nodes' configuration as they are.
 
-use super::findings::Findings;
-use super::lines::{ancestors, child};
-use super::section::Section;
 use super::values;
+use crate::toml_file::findings::Findings;
+use crate::toml_file::lines::{ancestors, child};
+use crate::toml_file::section::Section;
 use toml::{Table, Value};
 
 /// The settings that follow from other fields, each with the field to use instead.

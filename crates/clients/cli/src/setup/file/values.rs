@@ -18,16 +18,16 @@ use toml::Value;
 const PLACEHOLDER: &str = "age-public-key-";
 
 /// A string exactly as it is written, such as a label.
-pub(super) fn text(value: &Value) -> Result<String, String> {
+pub(crate) fn text(value: &Value) -> Result<String, String> {
     value.as_str().map(str::to_owned).ok_or_else(|| "expected one string in quotes".to_owned())
 }
 
 /// An ASCII string, without the invisible and typographic characters that pasting adds.
-pub(super) fn word(value: &Value) -> Result<String, String> {
+pub(crate) fn word(value: &Value) -> Result<String, String> {
     text(value).map(|text| typed(&text))
 }
 
-pub(super) fn flag(value: &Value) -> Result<bool, String> {
+pub(crate) fn flag(value: &Value) -> Result<bool, String> {
     match (value.as_bool(), word(value).unwrap_or_default().to_lowercase().as_str()) {
         (Some(flag), _) => Ok(flag),
         (_, "true" | "yes" | "on") => Ok(true),
@@ -36,7 +36,7 @@ pub(super) fn flag(value: &Value) -> Result<bool, String> {
     }
 }
 
-pub(super) fn number<T: TryFrom<i64> + PartialOrd + Display>(
+pub(crate) fn number<T: TryFrom<i64> + PartialOrd + Display>(
     range: RangeInclusive<T>,
 ) -> impl Fn(&Value) -> Result<T, String> {
     move |value| {
@@ -48,7 +48,7 @@ pub(super) fn number<T: TryFrom<i64> + PartialOrd + Display>(
     }
 }
 
-pub(super) fn duration_ms(value: &Value) -> Result<u64, String> {
+pub(crate) fn duration_ms(value: &Value) -> Result<u64, String> {
     let text =
         value.as_str().ok_or("expected a duration with a unit, such as \"6h\" or \"90d\"")?;
     let duration = duration::parse(text).map_err(|error| error.to_string())?;
@@ -58,21 +58,21 @@ pub(super) fn duration_ms(value: &Value) -> Result<u64, String> {
     Ok(duration.as_millis().try_into().unwrap_or(u64::MAX))
 }
 
-pub(super) fn role(value: &Value) -> Result<Role, String> {
+pub(crate) fn role(value: &Value) -> Result<Role, String> {
     choose("role", &word(value)?, Role::ALL).map_err(|error| error.to_string())
 }
 
-pub(super) fn site(value: &Value) -> Result<String, String> {
+pub(crate) fn site(value: &Value) -> Result<String, String> {
     pki::parse_site(&word(value)?)
 }
 
-pub(super) fn ip_address(value: &Value) -> Result<IpAddr, String> {
+pub(crate) fn ip_address(value: &Value) -> Result<IpAddr, String> {
     let parsed = word(value)?.trim_matches(['[', ']']).parse();
     parsed.map_err(|_| "expected an IP address without a port, such as \"0.0.0.0\"".to_owned())
 }
 
 /// A DNS name, which may have a wildcard, or an IP address.
-pub(super) fn certificate_name(value: &Value) -> Result<String, String> {
+pub(crate) fn certificate_name(value: &Value) -> Result<String, String> {
     if let Ok(address) = ip_address(value) {
         return Ok(address.to_string());
     }
@@ -88,7 +88,7 @@ pub(super) fn certificate_name(value: &Value) -> Result<String, String> {
 }
 
 /// The name or address at which other machines reach a host.
-pub(super) fn host_name(value: &Value) -> Result<String, String> {
+pub(crate) fn host_name(value: &Value) -> Result<String, String> {
     let name = certificate_name(value)?;
     if name.starts_with('*') || name.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
         return Err(format!(
@@ -99,7 +99,7 @@ pub(super) fn host_name(value: &Value) -> Result<String, String> {
 }
 
 /// An age public key. It may be wrapped, and may follow the words `Public key:`, as `age-keygen` prints it.
-pub(super) fn age_key(value: &Value) -> Result<String, String> {
+pub(crate) fn age_key(value: &Value) -> Result<String, String> {
     let joined: String = word(value)?.to_ascii_lowercase().split_whitespace().collect();
     let key = joined.trim_start_matches('#').trim_start_matches("publickey:");
     if key.starts_with(PLACEHOLDER) {
@@ -110,12 +110,12 @@ pub(super) fn age_key(value: &Value) -> Result<String, String> {
     Ok(key.to_owned())
 }
 
-pub(super) fn signing_key(value: &Value) -> Result<SigningKey, String> {
+pub(crate) fn signing_key(value: &Value) -> Result<SigningKey, String> {
     signing_key_file::public_key_in_text(&word(value)?)
 }
 
 /// A path on the hosts. The error does not quote the value, which may be a password in place of its file.
-pub(super) fn path(value: &Value) -> Result<String, String> {
+pub(crate) fn path(value: &Value) -> Result<String, String> {
     match text(value) {
         Ok(path) if path.contains(is_hidden) || path != path.trim() => {
             Err("the path has an invisible character; type it again".to_owned())

@@ -434,6 +434,9 @@ fn after_team(problem: &TeamProblem) -> Advice {
         TeamProblem::PrefixTaken(_) => {
             "choose a prefix that neither contains nor lies within that one"
         }
+        TeamProblem::OwnApprovers(_) => {
+            "apply the changes of that instance with a manifest of their own"
+        }
         TeamProblem::HasServices => "keep the name, or create another instance",
         TeamProblem::NotAccepted(_) => {
             return advice!["ask the instance's approvers to accept it: ", AcceptApprovers];

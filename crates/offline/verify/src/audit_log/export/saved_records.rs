@@ -32,7 +32,7 @@ pub struct SavedRecords {
 }
 
 impl SavedRecords {
-    /// Reads the JSON lines of a sink or of `conclave audit anchors`, which must have at least one record.
+    /// Reads the JSON lines of a sink or of `conclave audit export --anchors`, which must have at least one record.
     pub fn read(file: impl Read) -> io::Result<Self> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidData, problem);
         let mut saved = Self::default();

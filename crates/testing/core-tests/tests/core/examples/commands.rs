@@ -330,6 +330,12 @@ pub fn commands() -> Vec<Command> {
         Command::RecordDestroyedDisk(RecordDestroyedDisk { node: 4, departed_ms: 1_000 }),
         crate::core::teams::onboarding("shop", &["tina"]),
         crate::core::teams::set_defaults("shop", crate::core::teams::LOCAL_DEFAULTS),
+        Command::ApplyManifest(ApplyManifest {
+            scope: Scope::Cluster,
+            parts: vec![create_key("invoices"), lock_export("invoices")],
+            proposes: false,
+            digest: [7; 32],
+        }),
     ]
 }
 
@@ -515,6 +521,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::RecordDestroyedDisk(_) => 110,
         Command::OnboardTeam(_) => 111,
         Command::SetRingDefaults(_) => 112,
+        Command::ApplyManifest(_) => 113,
     }
 }
 

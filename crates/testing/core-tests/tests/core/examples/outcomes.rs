@@ -60,6 +60,7 @@ pub fn effects() -> Vec<Effect> {
         Effect::HistoryDropped,
         Effect::AutoUnseal,
         Effect::DeletionsAcknowledged,
+        Effect::Manifest,
     ]
 }
 
@@ -93,6 +94,7 @@ pub fn place_of_effect(effect: &Effect) -> usize {
         Effect::BackupsScheduled => 25,
         Effect::RestoreConfirmed => 30,
         Effect::DeletionsAcknowledged => 33,
+        Effect::Manifest => 34,
         Effect::HistoryDropped => 31,
         Effect::AutoUnseal => 32,
         Effect::Subscription(_) => 26,

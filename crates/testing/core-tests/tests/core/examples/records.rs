@@ -450,6 +450,7 @@ pub fn approval_record() -> ApprovalRecord {
         rewrapped: Some(material(2)),
         accepted: None,
         uses: None,
+        unmade: None,
     }
 }
 

@@ -4,6 +4,7 @@
 use super::world::{Setup, World, certificate_of};
 use crate::core::approvals::{approve, public, reject, sign, signing_key, withdraw};
 use crate::core::examples::issuer_record;
+use crate::core::manifests::within;
 use crate::core::restore::restored;
 use crate::core::script::*;
 use crate::core::teams::{LOCAL_DEFAULTS, onboarding, scope_of, set_defaults};
@@ -40,7 +41,7 @@ fn appointments() -> Vec<Command> {
         commands.extend(TEAM.map(|name| bind(grant_in(scope_of("shop"), role, name), None)));
     }
     commands.extend(
-        [Role::Administrator, Role::Manager]
+        [Role::Administrator, Role::Manager, Role::Proposer]
             .map(|role| bind(grant_in(scope_of("shop"), role, SERVICE), None)),
     );
     commands
@@ -126,7 +127,12 @@ fn moves(script: &ScriptedCluster) -> Vec<Command> {
             replace_key("till", key),
         ]);
     }
-    commands
+
+    let parts = commands.iter().filter(|it| ApplyManifest::PARTS.contains(&it.kind()));
+    let manifests = parts.flat_map(|it| {
+        [false, true].map(|proposes| within(scope_of("shop"), proposes, [it.clone()]))
+    });
+    [manifests.collect(), commands].concat()
 }
 
 /// Tries every sequence of up to `depth` moves, and returns how many of them took effect.

@@ -1,6 +1,7 @@
 //! A cluster as the example file installs it, and all that Eve can try in it.
 
 use crate::core::approvals::{public, reject, set_policy, sign, signing_key, withdraw};
+use crate::core::manifests::{manifest, proposal};
 use crate::core::script::*;
 use crate::core::setup_plan::{pending_at_level, plan};
 use conclave_core::access::credentials::Credential;
@@ -109,6 +110,10 @@ impl World {
             add_credential("eve", Credential::SigningKey(public(&signing_key("eve")))),
         ];
         commands.extend(setup.roles.iter().map(|role| bind(grant(*role, "eve"), None)));
+        // Eve controls the pipeline.
+        commands.extend(
+            (setup.level >= SAFE_DEFAULTS).then(|| bind(grant(Role::Proposer, "app"), None)),
+        );
         for name in HONEST {
             let credential = Credential::Certificate(certificate_of(name));
             commands.push(Command::AddCredential(AddCredential {
@@ -272,7 +277,18 @@ impl World {
         .map(|(name, command)| (name.to_owned(), command))
         .into();
         commands.extend(HONEST.map(|name| (format!("suspend {name}"), suspension(self.id(name)))));
-        commands
+
+        // Each change is also the last part of a manifest, and of a proposal.
+        let is_part = |(_, it): &&(String, Command)| ApplyManifest::PARTS.contains(&it.kind());
+        let manifests = commands.iter().filter(is_part).flat_map(|(name, part)| {
+            let parts = || [set_quota("default", 1_000), part.clone()];
+            [
+                (format!("apply {name}"), manifest(parts())),
+                (format!("propose {name}"), proposal(parts())),
+            ]
+        });
+        let manifests: Vec<_> = manifests.filter(|_| self.setup.level >= SAFE_DEFAULTS).collect();
+        [commands, manifests].concat()
     }
 
     /// Makes the move, and returns whether the cluster took it. Custodians undo a seal.

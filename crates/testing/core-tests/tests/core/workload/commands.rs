@@ -60,6 +60,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::CreateRing => (3, Workload::create_ring),
         K::SetRingDefaults => (3, Workload::set_ring_defaults),
         K::OnboardTeam => (2, Workload::onboard_team),
+        K::ApplyManifest => (4, Workload::apply_manifest),
         K::DeleteRing => (2, Workload::delete_ring),
         K::CreateImportParams => (2, Workload::create_import_params),
         K::TakeImportParams => (2, Workload::take_import_params),

@@ -148,6 +148,23 @@ impl Workload {
         self.by_staff(Command::SetRingDefaults(command))
     }
 
+    pub(super) fn apply_manifest(&mut self) -> (Caller, Command) {
+        let mut kinds: Vec<_> =
+            (0..=self.rng.below(2)).map(|_| *self.rng.pick(&ApplyManifest::PARTS)).collect();
+        kinds.sort_by_key(|kind| *kind == CommandKind::SetApprovalPolicy);
+        let parts =
+            kinds.into_iter().map(|kind| (super::commands::row(kind).generate)(self).1).collect();
+
+        let scope = if self.rng.chance(80) {
+            Scope::Cluster
+        } else {
+            Scope::Instance(self.open_instance())
+        };
+        let digest = self.rng.bytes(32).try_into().unwrap();
+        let command = ApplyManifest { scope, parts, proposes: self.rng.chance(15), digest };
+        self.by_staff(Command::ApplyManifest(command))
+    }
+
     pub(super) fn onboard_team(&mut self) -> (Caller, Command) {
         let instance = self.open_instance();
         let present = self.state().instance(instance).and_then(|it| it.login_prefixes);

@@ -115,10 +115,13 @@ impl Run {
         self.quorums.insert(Time(state.machine().cluster_time_ms), quorums);
 
         let Some(executed) = step.executed else { return };
-        if let Command::CreateKey(created) = &executed
-            && state.key(created.key).is_some()
-        {
-            self.owners.insert(created.key.0, created.instance.0);
+        let parts = if let Command::ApplyManifest(it) = &executed { &it.parts[..] } else { &[] };
+        for command in parts.iter().chain([&executed]) {
+            if let Command::CreateKey(created) = command
+                && state.key(created.key).is_some()
+            {
+                self.owners.insert(created.key.0, created.instance.0);
+            }
         }
         // A purge can drop the records of a command on a key.
         if let outcome::Outcome::Done(Effect::Approval { approval, complete: true }) = step.outcome

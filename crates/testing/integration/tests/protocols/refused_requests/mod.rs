@@ -8,6 +8,7 @@ mod aws_kms;
 mod console;
 mod key_protect;
 mod kmip;
+mod manifests;
 mod native;
 mod oracle;
 mod protocol;

@@ -50,6 +50,7 @@ conclave_proto::access_calls! { table Access }
 conclave_proto::approvals_calls! { table Approvals }
 conclave_proto::audit_calls! { table Audit }
 conclave_proto::events_calls! { table Events }
+conclave_proto::manifests_calls! { table Manifests }
 conclave_proto::operator_calls! { table Operator }
 
 pub fn operations() -> Vec<Operation> {
@@ -61,6 +62,7 @@ pub fn operations() -> Vec<Operation> {
         Approvals::operations(approvals),
         Audit::operations(audit),
         Events::operations(events),
+        Manifests::operations(manifests),
         Operator::operations(operator),
     ];
     services.into_iter().flatten().collect()
@@ -504,6 +506,20 @@ async fn events(rpc: Events, w: Rc<World>) -> Option<Request> {
         }
         Events::ListSubscriptions | Events::TestSubscription => return None,
     }))
+}
+
+async fn manifests(rpc: Manifests, w: Rc<World>) -> Option<Request> {
+    let Manifests::ApplyManifest = rpc else { return None };
+    let (instance, name) = (w.instance(), w.new_name());
+    let key = format!("{instance}/{name}");
+
+    // The last change can be refused.
+    let manifest = json!({
+        "keys": [{"name": key, "rotateEveryS": w.maybe(90 * DAY_S)}, {"name": format!("{instance}/{}", w.key().await.name), "description": name}],
+        "principals": [{"name": name}],
+        "bindings": [{"role": w.pick(&["Encrypter", "Encrypter", "Operator"]), "principal": name, "scope": format!("key:{key}")}],
+    });
+    Some(rpc.request(json!({"manifest": manifest})))
 }
 
 /// Returns the ID of a ceremony that waits for shares.

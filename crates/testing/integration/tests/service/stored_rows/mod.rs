@@ -30,7 +30,7 @@ const EXEMPT: [&str; 4] = [
      NoteDeliveries TellAlarms SignIn SignOut ProveShare EndRenewal StopRecovery CompleteRecovery AcceptApprovers \
      NoteBackup AttestErasure DropHistory DisableAutoUnseal RecordAutoUnseal SetHomeRing PutAccessDocument \
      RemoveAccessDocument RetireGrant AnnounceDeadlines ChangeSites ClearClaim RecordBucket SetSuspension \
-     AcknowledgeDeletions OnboardPrincipal RecordDestroyedDisk OnboardTeam SetRingDefaults",
+     AcknowledgeDeletions OnboardPrincipal RecordDestroyedDisk OnboardTeam SetRingDefaults ApplyManifest",
 ];
 
 #[tokio::test(start_paused = true)]

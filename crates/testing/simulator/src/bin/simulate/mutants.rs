@@ -25,7 +25,7 @@ const RECOVERY: &str =
 
 /// Mutants that no simulated run can trigger, with the reason. Tests in their own crates cover them. They are skipped
 /// unless named on the command line.
-const UNREACHABLE_MUTANTS: [(Mutant, &str); 28] = [
+const UNREACHABLE_MUTANTS: [(Mutant, &str); 29] = [
     (Mutant::LedgerKnowsRotations, RECOVERY),
     (Mutant::CountsOwnEntries, RECOVERY),
     (Mutant::ReplacedNodeUnseals, RECOVERY),
@@ -35,6 +35,7 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 28] = [
     (Mutant::RestoreDropsNamesEarly, "no client locates an object after a restore"),
     (Mutant::SuggestOnlyRecent, "no client follows a role suggestion; the test of years does"),
     (Mutant::IgnoreUnusedCredentials, "no invariant reads the calendar; the test of years does"),
+    (Mutant::AnyApproverMakes, "no KeyAdmin approves a proposal; the tests of manifests catch it"),
     (Mutant::OneIssuesTokens, "no client tries to gain access alone under dual-control"),
     (Mutant::OneWidensBindings, "no client tries to gain access alone under dual-control"),
     (

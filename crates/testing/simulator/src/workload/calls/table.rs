@@ -88,6 +88,7 @@ pub(super) fn row(call: Call) -> Row {
         }
         OnboardPrincipal => generated!(access::onboarding),
         OnboardTeam | SetKeyRingDefaults | GetInstanceReport => generated!(teams::self_service),
+        ExportManifest | DiffManifest | ApplyManifest => generated!(teams::manifest),
         AddIssuer | ListIssuers | AddCredential | RevokeCredential | RemoveIssuer => {
             generated!(access::issuer)
         }

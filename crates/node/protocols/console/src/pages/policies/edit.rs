@@ -163,7 +163,7 @@ impl PolicyForm {
             false => present,
         };
         let is_ticked = |it: Action| (it, policy.actions.contains(&it.to_string()));
-        let roles = Role::ALL.into_iter().filter(|it| !it.is_narrow());
+        let roles = Role::ALL.into_iter().filter(|it| it.can_approve());
         PolicyForm {
             actions: coverable().into_iter().map(is_ticked).collect(),
             approvers: typed("approvers", policy.approvers.to_string()),

@@ -38,6 +38,37 @@ pub async fn self_service(client: &mut CallClient) -> Step {
     Ok(())
 }
 
+/// A pipeline proposes keys, a service and its roles. Whatever fails meanwhile, the instance has all of them or none.
+pub async fn manifest(client: &mut CallClient) -> Step {
+    let (team, pipeline) = (create_instance(client).await?, client.new_name());
+    let roles = json!([{"role": "Proposer", "scope": format!("instance:{team}")}]);
+    client.send(Admin, OnboardPrincipal, json!({"name": pipeline, "roles": roles})).await?;
+    let token = client.send(Admin, CreateToken, json!({"principal": pipeline})).await?;
+    let pipeline = holder(&token)?;
+
+    let request = json!({"manifest": {
+        "instance": team,
+        "keys": [{"name": format!("{team}/first")}, {"name": format!("{team}/second")}],
+        "principals": [{"name": format!("{team}/app"), "roles": {"items": ["Encrypter"]}}],
+    }});
+    let proposed = client.send(pipeline, ApplyManifest, request.clone()).await?;
+    let approved = client.send(Admin, Approve, json!({"id": proposed[PENDING_APPROVAL]})).await;
+
+    let difference = client.send(Admin, DiffManifest, request).await?;
+    let left = difference["difference"]["changes"].as_array().map_or(0, Vec::len);
+    client.check(
+        "the changes that are left",
+        &(if approved.is_ok() { left } else { left % 4 }).into(),
+        0,
+    );
+
+    let exported = client.send(Admin, ExportManifest, json!({"instance": team})).await?;
+    if approved.is_ok() {
+        client.check_length("exported keys", &exported["manifest"]["keys"], 2);
+    }
+    Ok(())
+}
+
 /// A lost response can cost a use, but nothing may add one.
 pub async fn sign_grant(client: &mut CallClient) -> Step {
     let key = create_key(client, json!({"algorithm": "ed25519"})).await?;

@@ -1,5 +1,7 @@
 //! Multi-party approval calls: approval policies and approval requests.
 
+mod manifests;
+
 use conclave_proto::{rpc, v1};
 
 use crate::client::Client;

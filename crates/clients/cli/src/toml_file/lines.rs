@@ -7,9 +7,9 @@ use toml::de::{DeTable, DeValue};
 
 /// The line of each section, field and list element, by its place, such as `person[0].roles[1]`.
 #[derive(Default)]
-pub(super) struct Lines(BTreeMap<String, usize>);
+pub(crate) struct Lines(BTreeMap<String, usize>);
 
-pub(super) fn parse(text: &InputText) -> Result<(Table, Lines), InputError> {
+pub(crate) fn parse(text: &InputText) -> Result<(Table, Lines), InputError> {
     text.parse_structured(|text| {
         let invalid =
             |error: toml::de::Error| InputError::of_toml(text, error.span(), error.message());
@@ -27,17 +27,17 @@ pub(super) fn parse(text: &InputText) -> Result<(Table, Lines), InputError> {
 }
 
 /// Returns the place of the field `key` in a section.
-pub(super) fn child(section: &str, key: &str) -> String {
+pub(crate) fn child(section: &str, key: &str) -> String {
     if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") }
 }
 
 /// Returns `place`, and then the places that contain it.
-pub(super) fn ancestors(place: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn ancestors(place: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(place), |place| Some(place.rsplit_once(['.', '['])?.0))
 }
 
 impl Lines {
-    pub(super) fn of(&self, place: &str) -> Option<usize> {
+    pub(crate) fn of(&self, place: &str) -> Option<usize> {
         self.0.get(place).copied()
     }
 

@@ -1,8 +1,7 @@
-//! Collects the mistakes and warnings of a cluster file, and reports them by line.
+//! Collects the mistakes and warnings of a file, and reports them by line.
 
 use super::lines::{Lines, ancestors};
 use crate::error::CliError;
-use conclave_formats::values::shell::last_argument;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,38 +9,38 @@ use std::path::Path;
 /// Sentences, each with a cause and its correction, by their place in the file.
 type ByPlace = RefCell<BTreeMap<String, Vec<String>>>;
 
-pub(super) struct Findings {
+pub(crate) struct Findings {
     lines: Lines,
     mistakes: ByPlace,
     warnings: ByPlace,
 }
 
 impl Findings {
-    pub(super) fn new(lines: Lines) -> Self {
+    pub(crate) fn new(lines: Lines) -> Self {
         Self { lines, mistakes: ByPlace::default(), warnings: ByPlace::default() }
     }
 
-    pub(super) fn mistake(&self, place: &str, text: &str) {
+    pub(crate) fn mistake(&self, place: &str, text: &str) {
         self.mistakes.borrow_mut().entry(place.to_owned()).or_default().push(text.to_owned());
     }
 
     /// Records a mistake, unless the value could not be read and the mistake is therefore about its default.
-    pub(super) fn mistake_if_first(&self, place: &str, text: &str) {
+    pub(crate) fn mistake_if_first(&self, place: &str, text: &str) {
         if !self.has_mistake_in(place) {
             self.mistake(place, text);
         }
     }
 
-    pub(super) fn warning(&self, place: &str, text: &str) {
+    pub(crate) fn warning(&self, place: &str, text: &str) {
         self.warnings.borrow_mut().entry(place.to_owned()).or_default().push(text.to_owned());
     }
 
-    pub(super) fn has_mistakes(&self) -> bool {
+    pub(crate) fn has_mistakes(&self) -> bool {
         !self.mistakes.borrow().is_empty()
     }
 
     /// Whether there is a mistake at `place` or within it.
-    pub(super) fn has_mistake_in(&self, place: &str) -> bool {
+    pub(crate) fn has_mistake_in(&self, place: &str) -> bool {
         let mistakes = self.mistakes.borrow();
         let mut candidates =
             mistakes.range(place.to_owned()..).take_while(|(found, _)| found.starts_with(place));
@@ -49,17 +48,17 @@ impl Findings {
     }
 
     /// Whether the file has anything at `place`.
-    pub(super) fn is_written(&self, place: &str) -> bool {
+    pub(crate) fn is_written(&self, place: &str) -> bool {
         self.lines.of(place).is_some()
     }
 
     /// The line of `place`. For a missing field, that is the line of its section.
-    pub(super) fn line(&self, place: &str) -> usize {
+    pub(crate) fn line(&self, place: &str) -> usize {
         ancestors(place).find_map(|outer| self.lines.of(outer)).unwrap_or(1)
     }
 
     /// Returns the warnings, or an error that lists all mistakes.
-    pub(super) fn conclude(&self, path: &Path) -> Result<Vec<String>, CliError> {
+    pub(crate) fn conclude(&self, path: &Path, next: String) -> Result<Vec<String>, CliError> {
         let name = path.display().to_string();
         let message = match self.by_line(&self.mistakes).as_slice() {
             [] => {
@@ -70,8 +69,6 @@ impl Findings {
             all => format!("{name} has {} mistakes:\n  {}", all.len(), all.join("\n  ")),
         };
 
-        let next =
-            format!("correct the file, and run: conclave setup check {}", last_argument(&name));
         Err(CliError::usage(message, next))
     }
 

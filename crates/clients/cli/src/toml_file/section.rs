@@ -5,7 +5,7 @@ use super::lines::child;
 use conclave_formats::nearest;
 use toml::{Table, Value};
 
-pub(super) struct Section<'a> {
+pub(crate) struct Section<'a> {
     /// Where the section is, such as `host[2]`.
     pub place: String,
     /// The fields that have not been taken yet.
@@ -16,17 +16,21 @@ pub(super) struct Section<'a> {
 }
 
 impl<'a> Section<'a> {
-    pub(super) fn root(table: Table, findings: &'a Findings) -> Self {
+    pub(crate) fn root(table: Table, findings: &'a Findings) -> Self {
         Self { place: String::new(), rest: table, known: Vec::new(), findings }
     }
 
     /// Whether the field is present and has not been taken yet.
-    pub(super) fn has(&self, key: &str) -> bool {
+    pub(crate) fn has(&self, key: &str) -> bool {
         self.rest.contains_key(key)
     }
 
+    pub(crate) fn peek(&self, key: &str) -> Option<&Value> {
+        self.rest.get(key)
+    }
+
     /// Returns `None` if the field is absent or invalid.
-    pub(super) fn optional<T>(
+    pub(crate) fn optional<T>(
         &mut self,
         key: &'static str,
         parse: impl Fn(&Value) -> Result<T, String>,
@@ -35,7 +39,7 @@ impl<'a> Section<'a> {
         parse(&value).map_err(|problem| self.mistake(key, &format!("{key}: {problem}"))).ok()
     }
 
-    pub(super) fn required<T>(
+    pub(crate) fn required<T>(
         &mut self,
         key: &'static str,
         parse: impl Fn(&Value) -> Result<T, String>,
@@ -47,7 +51,7 @@ impl<'a> Section<'a> {
     }
 
     /// Returns the valid elements of a list. A single value counts as a list of one.
-    pub(super) fn list<T>(
+    pub(crate) fn list<T>(
         &mut self,
         key: &'static str,
         parse: impl Fn(&Value) -> Result<T, String>,
@@ -68,20 +72,20 @@ impl<'a> Section<'a> {
     }
 
     /// Returns the contents of `[key]`, which are empty if it is absent.
-    pub(super) fn table(&mut self, key: &'static str) -> Table {
+    pub(crate) fn table(&mut self, key: &'static str) -> Table {
         let parse = |value: &Value| {
             value.as_table().cloned().ok_or_else(|| format!("expected one section; write [{key}]"))
         };
         self.optional(key, parse).unwrap_or_default()
     }
 
-    pub(super) fn section(&mut self, key: &'static str) -> Self {
+    pub(crate) fn section(&mut self, key: &'static str) -> Self {
         let table = self.table(key);
         self.within(key, table)
     }
 
     /// Returns each `[[key]]`.
-    pub(super) fn sections(&mut self, key: &'static str) -> Vec<Self> {
+    pub(crate) fn sections(&mut self, key: &'static str) -> Vec<Self> {
         let parse = |value: &Value| {
             let tables: Option<Vec<Table>> = value
                 .as_array()
@@ -94,11 +98,14 @@ impl<'a> Section<'a> {
     }
 
     /// Reports the fields that nothing has asked for.
-    pub(super) fn finish(self) {
+    pub(crate) fn finish(self) {
         for (key, value) in &self.rest {
             let next = match nearest(key, &self.known) {
                 Some(meant) => format!("did you mean {meant}?"),
-                None if self.place.is_empty() && value.is_table() => {
+                None if self.known.contains(&"cluster")
+                    && self.known.contains(&"settings")
+                    && value.is_table() =>
+                {
                     format!("for node settings, write [settings.{key}]")
                 }
                 None => format!("move or delete it; valid fields: {}", self.known.join(", ")),
@@ -107,7 +114,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    fn take(&mut self, key: &'static str) -> Option<Value> {
+    pub(crate) fn take(&mut self, key: &'static str) -> Option<Value> {
         self.known.push(key);
         self.rest.remove(key)
     }
@@ -116,7 +123,7 @@ impl<'a> Section<'a> {
         Self { place: child(&self.place, key), ..Self::root(table, self.findings) }
     }
 
-    fn mistake(&self, key: &str, text: &str) {
+    pub(crate) fn mistake(&self, key: &str, text: &str) {
         self.findings.mistake(&child(&self.place, key), text);
     }
 

@@ -1,4 +1,4 @@
-//! Refuses a cluster file with a secret, even in a comment: every person gets a copy of the file.
+//! Refuses a file with a secret, even in a comment: every person gets a copy of the file.
 
 use crate::error::CliError;
 use conclave_formats::text::{InputText, redact, typed};
@@ -16,7 +16,7 @@ const MARKS: [&str; 6] = [
     "HVS.CAES",
 ];
 
-pub(super) fn refuse(path: &Path, text: &InputText) -> Result<(), CliError> {
+pub(crate) fn refuse(path: &Path, text: &InputText) -> Result<(), CliError> {
     let Ok(lines) = text.parse_exact(|text| {
         let found = text.lines().enumerate().filter(|(_, line)| has_secret(line));
         Ok::<Vec<_>, Infallible>(found.map(|(at, _)| format!("line {}", at + 1)).collect())
@@ -27,16 +27,16 @@ pub(super) fn refuse(path: &Path, text: &InputText) -> Result<(), CliError> {
 
     Err(CliError::usage(
         format!(
-            "{}: {}: a cluster file must not hold a secret, such as a private key, a token or a password",
+            "{}: {}: this file must not hold a secret, such as a private key, a token or a password",
             path.display(),
             lines.join(", ")
         ),
-        "write the public key (age-keygen -y KEY), or the path of a file on the hosts; replace the secret if \
+        "write the public key (age-keygen -y KEY), or the path of a file that has the secret; replace the secret if \
          anyone but its owner has seen it",
     ))
 }
 
-fn has_secret(line: &str) -> bool {
+pub(crate) fn has_secret(line: &str) -> bool {
     let line = typed(line);
     let upper_case = line.to_ascii_uppercase();
 
@@ -47,6 +47,6 @@ fn has_secret(line: &str) -> bool {
 
 /// Whether the part of a URL after its scheme begins with `USER:PASSWORD@`.
 fn starts_with_password(url: &str) -> bool {
-    let authority = url.split(['/', ' ', '"']).next().unwrap_or_default();
+    let authority = url.split(['/', '?', '#', ' ', '"', '\'']).next().unwrap_or_default();
     authority.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
 }
