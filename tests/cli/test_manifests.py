@@ -207,3 +207,12 @@ def test_editing_the_people_of_a_cluster_file_works_later(kms):
     kms.together(f"manifest apply {write(kms, 'cluster.toml', text)}", CENTRAL)
     write(kms, "cluster.toml", text.replace('["Auditor"]', '["Viewer"]'))
     assert kinds(kms, "cluster.toml") == ["new-access", "removed-access"]
+
+
+def test_a_name_without_an_instance_is_refused_while_another_instance_is_inherited(kms):
+    path = write(kms, "bare.toml", '[[key]]\nname = "bare"\n')
+
+    done = kms.attempt(f"manifest diff {path}", CONCLAVE_INSTANCE="shop")
+    assert done.returncode == USAGE
+    assert "could be in shop or in default" in done.stderr
+    assert kms.attempt(f"manifest diff {path}", CONCLAVE_INSTANCE="default").returncode == DRIFT

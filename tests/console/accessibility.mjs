@@ -9,17 +9,17 @@ const DESKTOP = { width: 1280, height: 860 };
 const LOOKS = [
     { look: "light", colorScheme: "light", viewport: DESKTOP },
     { look: "dark", colorScheme: "dark", viewport: DESKTOP, runOnly: ["color-contrast", "link-in-text-block"] },
-    { look: "narrow", colorScheme: "light", viewport: { width: 375, height: 800 } },
+    { look: "narrow", colorScheme: "light", viewport: { width: 390, height: 800 } },
 ];
 
 /** Together, these pages have every colour. The default scale checks only them in the dark. */
-const COLOURFUL = ["overview", "key", "approval", "erasure", "disable-principal"];
+const COLOURFUL = ["overview", "key", "approval", "erasure", "confirmation"];
 
 /** Checks the page that is open, with the first folded part of each kind unfolded. With a `name`, saves pictures of it. */
 export async function checkAccessibility(page, name) {
     await page.evaluate(`${axe}; undefined`);
     await page.evaluate(() => {
-        for (const kind of ["main details", ".sure", ".report", ".clip details"]) document.querySelector(kind)?.setAttribute("open", "");
+        for (const kind of ["main details", ".report", ".clip details"]) document.querySelector(kind)?.setAttribute("open", "");
     });
     for (const { look, colorScheme, viewport, runOnly } of LOOKS) {
         if (look === "dark" && !isFullScale && !COLOURFUL.includes(name)) continue;

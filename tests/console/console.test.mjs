@@ -7,14 +7,17 @@ import https from "node:https";
 import { after, afterEach, before, test } from "node:test";
 import { checkAccessibility } from "./accessibility.mjs";
 import { crawl, oneOfEachKind } from "./crawl.mjs";
-import { checkLists } from "./lists.mjs";
-import { startProvider } from "./provider.mjs";
-import { admin, asks, cli, closeVisitors, faults, here, isFullScale, nodes, person, picture, pki, press, restart, run, signIn, start, stop, tls, tokenFile, use, visitor } from "./world.mjs";
+import { checkLeavingEarly, checkLists } from "./lists.mjs";
+import { logIn, startSingleSignOn } from "./provider.mjs";
+import {
+    admin, asks, change, cli, closeVisitors, confirm, faults, heading, here, isFullScale, nodes, person, pki, press, refused, run, said,
+    signIn, start, stop, tls, tokenFile, until, use, visitor,
+} from "./world.mjs";
 
 const scripts = ["<script>alert(1)</script>", "\"><img src=x onerror=alert(2)>", "'-alert(3)-'", "{{7*7}}"];
-/** The only node with single sign-on. */
+/** The only address that the provider knows. */
 const sso = `http://${nodes[2].local}`;
-let mary, max, audrey, provider, node;
+let mary, max, audrey, provider;
 
 before(async () => {
     await start();
@@ -24,22 +27,14 @@ before(async () => {
     max = person("max", [["Manager", "instance:vault"], ["KeyPurge", "instance:vault"]]);
     audrey = person("audrey", [["Auditor", "cluster"]]);
     cli("policy", "set", "instance:vault", "--preset", "dual-delete", "--yes");
-    const [secret, file] = ["a secret: 100% & more", pki("sso-secret")];
-    provider = await startProvider(secret, [`${sso}/console/sso/callback`]);
-    cli("issuer", "add", "corp", "--url", provider.url, "--audience", "console");
+    provider = await startSingleSignOn(sso);
     cli("principal", "credential", "add", "mary", "--jwt-sub", "corp:mary-7");
-    writeFileSync(file, `${secret}\r\n`, { mode: 0o600 });
-    node = await restart(3, { CONCLAVE__CONSOLE__SSO_ISSUER: "corp", CONCLAVE__CONSOLE__SSO_CLIENT_SECRET_FILE: file });
 });
 afterEach(closeVisitors);
 after(async () => {
-    node?.kill();
-    provider?.server.close();
+    provider?.close();
     await stop();
 });
-
-const state = (page, name) => page.getByRole("heading", { level: 1, name }).waitFor();
-const said = (page, text) => page.getByRole("status").filter({ hasText: text }).waitFor();
 
 /** Opens a key by its name. */
 async function open(page, name, instance = "default") {
@@ -47,14 +42,20 @@ async function open(page, name, instance = "default") {
     await press(page, name);
 }
 
-/** Does something dangerous: the page asks for the name of the key. */
-async function confirm(page, name, deed) {
+/** Does something dangerous to a key: the page asks for its full name. */
+async function endanger(page, name, deed) {
     await press(page, `${deed}…`);
     await page.getByLabel(`Type ${name} to confirm`).fill("another one");
-    await press(page, deed);
-    await page.getByRole("alert").filter({ hasText: "The name does not match" }).waitFor();
+    await press(page, "Confirm");
+    await refused(page, "The name does not match");
+    await confirm(page, name);
+}
+
+/** Approves the request that is open, which cannot be undone. */
+async function approve(page, name) {
     await page.getByLabel(`Type ${name} to confirm`).fill(name);
-    await press(page, deed);
+    await page.getByRole("button", { name: "Approve" }).click();
+    await said(page, "Approved and executed.");
 }
 
 const auditRecords = (...filter) => cli("audit", "list", "--limit", "1000", ...filter).records;
@@ -135,29 +136,28 @@ for (const javaScriptEnabled of [true, false]) {
         await signIn(page, mary);
         await page.goto(`${here}/console/keys/new`);
         await page.getByLabel("Name").fill(name);
-        await press(page, "Create key");
-        await said(page, "The key was created.");
+        await change(page, "Create key");
+        await heading(page, `${name} Enabled`);
         use(name);
         // Nodes report uses every few seconds.
-        const used = () => page.getByRole("cell", { name: "admin" }).count();
-        for (let tries = 0; tries < 100 && !(await used()); tries += 1) {
-            await page.waitForTimeout(200);
+        await until(async () => {
             await open(page, name);
             await press(page, "Disable…");
-        }
-        assert.ok(await used(), "recent uses stand beside the question");
+            await heading(page, "Confirm the change");
+            return page.getByRole("cell", { name: "admin" }).count();
+        });
         await open(page, name);
-        await confirm(page, name, "Disable");
-        await state(page, `${name} Disabled`);
-        await press(page, "Enable");
-        await state(page, `${name} Enabled`);
-        await confirm(page, name, "Request deletion");
-        await state(page, `${name} Pending deletion`);
-        await press(page, "Cancel deletion");
-        await state(page, `${name} Disabled`);
-        await confirm(page, name, "Request deletion");
-        await confirm(page, name, "Delete immediately");
-        await state(page, `${name} Destroyed`);
+        await endanger(page, `default/${name}`, "Disable");
+        await heading(page, `${name} Disabled`);
+        await change(page, "Enable");
+        await heading(page, `${name} Enabled`);
+        await endanger(page, `default/${name}`, "Request deletion");
+        await heading(page, `${name} Pending deletion`);
+        await change(page, "Cancel deletion");
+        await heading(page, `${name} Disabled`);
+        await endanger(page, `default/${name}`, "Request deletion");
+        await endanger(page, `default/${name}`, "Delete immediately");
+        await heading(page, `${name} Destroyed`);
     });
 
     if (isFullScale || !javaScriptEnabled) test(`Key Protect's story, ${how}: two managers delete, one restores, one purges`, async () => {
@@ -168,31 +168,27 @@ for (const javaScriptEnabled of [true, false]) {
         await open(wants, name, "vault");
         await wants.getByText("requires 2 approvals").first().waitFor();
         await press(wants, "Request deletion…");
-        await wants.getByLabel(`Type ${name} to confirm`).fill(name);
         await wants.getByLabel("Reason").fill("<i>moved</i> to CHG-7");
-        await press(wants, "Submit for approval");
-        await said(wants, "This change requires approval.");
+        await confirm(wants, `vault/${name}`);
+        await said(wants, "Open. It needs 1 more approval");
         assert.equal(await wants.getByRole("button", { name: "Approve" }).count(), 0, "nobody agrees with themselves");
         await agrees.goto(`${here}/console`);
         await press(agrees, new RegExp(`^Delete .*${name}`));
         await agrees.getByText("<i>moved</i> to CHG-7").waitFor();
         await agrees.getByRole("heading", { name: "Key usage in the last 30 days" }).waitFor();
         await agrees.getByRole("heading", { name: "What cannot be undone" }).waitFor();
-        await agrees.getByLabel(`Type ${name} to confirm`).fill(name);
-        await press(agrees, "Approve");
-        await said(agrees, "You approved the request.");
+        await approve(agrees, name);
         await open(wants, name, "vault&state=destroyed");
-        await press(wants, "Restore");
-        await state(wants, `${name} Enabled`);
-        assert.equal(await wants.getByRole("link", { name: "Purge…" }).count(), 0);
+        await change(wants, "Restore");
+        await heading(wants, `${name} Enabled`);
+        assert.equal(await wants.getByRole("button", { name: "Purge…" }).count(), 0);
         asks("--instance", "vault", "key", "delete", name, "--yes");
         await agrees.goto(`${here}/console/approvals`);
         await press(agrees, new RegExp(`^Delete .*${name}`));
-        await agrees.getByLabel(`Type ${name} to confirm`).fill(name);
-        await press(agrees, "Approve");
+        await approve(agrees, name);
         await open(agrees, name, "vault&state=destroyed");
-        await confirm(agrees, name, "Purge");
-        await said(agrees, "The key was purged.");
+        await endanger(agrees, `vault/${name}`, "Purge");
+        await heading(agrees, "Erasure");
     });
 }
 
@@ -202,7 +198,7 @@ test("a signing key is created, signs, verifies and shows its public key", async
     await page.goto(`${here}/console/keys/new`);
     await page.getByLabel("Name").fill("releases");
     await page.getByLabel("Algorithm").selectOption("ecdsa-p256");
-    await press(page, "Create key");
+    await change(page, "Create key");
     await press(page, "public key");
     await page.getByText(cli("key", "public-key", "releases").ssh).waitFor();
     const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "PEM" }).click()]);
@@ -221,8 +217,6 @@ test("a signing key is created, signs, verifies and shows its public key", async
     await page.getByRole("alert").filter({ hasText: "not valid" }).waitFor();
 });
 
-const refused = (page, text) => page.getByRole("alert").filter({ hasText: text }).waitFor();
-
 /** Returns a browser at the provider's login form. `change` may edit the authorization request. */
 async function atProvider(change = () => {}) {
     const page = await visitor();
@@ -232,11 +226,6 @@ async function atProvider(change = () => {}) {
     change(url.searchParams);
     await page.goto(url.href);
     return page;
-}
-
-async function logIn(page, account) {
-    await page.getByLabel("Account").fill(account);
-    await press(page, "Log in");
 }
 
 for (const javaScriptEnabled of [true, false]) {
@@ -274,7 +263,7 @@ test("single sign-on refuses a wrong state, nonce, challenge, redirect, browser 
 
     const page = await atProvider();
     const [callback] = await Promise.all([page.waitForRequest(/sso\/callback/), logIn(page, "mary-7")]);
-    await state(page, "Keys");
+    await heading(page, "Keys");
     const other = await visitor();
     await other.goto(callback.url());
     await refused(other, "not started in this browser");
@@ -294,40 +283,42 @@ test("a key is edited with the keyboard alone, and keeps what others have change
         }
     };
     const activate = async (target) => { await tabTo(target); await page.keyboard.press("Enter"); };
-    const edit = async (fields, button, meanwhile = () => {}) => {
-        await activate(page.getByRole("link", { name: "Edit…" }));
+    const confirmed = async (button) => {
+        await activate(page.getByRole("button", { name: button }));
+        await activate(page.getByRole("button", { name: "Confirm" }));
+        await heading(page, /^(default\/edited|Aliases of)/);
+        return cli("key", "show", "edited").key;
+    };
+    const type = async (fields) => {
         for (const [label, text] of Object.entries(fields)) {
             await tabTo(page.getByLabel(label, { exact: true }));
             await page.keyboard.press("Control+A");
             await page.keyboard.press("Delete");
             await page.keyboard.insertText(text);
         }
-        meanwhile();
-        await activate(page.getByRole("button", { name: button }));
-        if (fields["Expires (UTC)"]) {
-            await refused(page, "can never encrypt or sign again");
-            await activate(page.getByRole("button", { name: "Make the change" }));
-        }
-        await said(page, "The key was changed.");
-        return cli("key", "show", "edited").key;
     };
     await open(page, "edited");
-    const texts = { Description: scripts[1], Labels: `kept=1\nnew=</textarea>${scripts[0]}` };
-    let key = await edit(texts, "Save description", () => cli("key", "update", "edited", "--label", "kept=2"));
-    assert.deepEqual([key.description, key.labels], [scripts[1], { kept: "2", new: `</textarea>${scripts[0]}` }]);
-    assert.deepEqual((await edit({ "New alias": "renamed" }, "Add alias")).aliases, ["edited", "renamed"]);
-    assert.equal((await edit({ "Rotate every (days)": "30" }, "Save rotation")).rotation.every_s, 30 * 86_400);
-    assert.match((await edit({ "Expires (UTC)": "2090-03-01" }, "Save expiry")).expires_at, /^2090-03-01T00:00/);
-    assert.equal((await edit({ "Expires (UTC)": "" }, "Save expiry")).expires_at, null);
-    await press(page, "Edit…");
-    await page.getByLabel("Expires (UTC)").fill("soon");
-    await press(page, "Save expiry");
+    await activate(page.getByRole("link", { name: "Edit…" }));
+    const texts = { Description: scripts[1], Labels: `kept=1\nnew=</textarea>${scripts[0]}`, "Rotate every (days)": "30" };
+    await type({ ...texts, "Expires (UTC)": "soon" });
+    await activate(page.getByRole("button", { name: "Save" }));
     await refused(page, "Expiry:");
-    assert.equal(await page.getByLabel("Expires (UTC)").inputValue(), "soon");
-    await activate(page.locator("summary", { hasText: "renamed" }));
-    await activate(page.getByRole("button", { name: "Remove alias" }));
-    await said(page, "The key was changed.");
-    assert.deepEqual(cli("key", "show", "edited").key.aliases, ["edited"]);
+    for (const [label, text] of Object.entries(texts)) assert.equal(await page.getByLabel(label, { exact: true }).inputValue(), text);
+
+    await type({ "Expires (UTC)": "2090-03-01" });
+    cli("key", "update", "edited", "--label", "kept=2");
+    const key = await confirmed("Save");
+    assert.deepEqual([key.description, key.labels], [scripts[1], { kept: "2", new: `</textarea>${scripts[0]}` }]);
+    assert.deepEqual([key.rotation.every_s, key.expires_at.slice(0, 16)], [30 * 86_400, "2090-03-01T00:00"]);
+    await activate(page.getByRole("link", { name: "Edit…" }));
+    await type({ "Expires (UTC)": "" });
+    assert.equal((await confirmed("Save")).expires_at, null);
+
+    await activate(page.getByRole("link", { name: "Aliases…" }));
+    await type({ "New alias": "renamed" });
+    assert.deepEqual((await confirmed("Add alias")).aliases, ["edited", "renamed"]);
+    await page.goto(`${here}/console/keys/${key.id}/aliases`);
+    assert.deepEqual((await confirmed("Remove renamed")).aliases, ["edited"]);
 });
 
 test("an instance, a key ring and keys of every kind are created, sorted and found", async () => {
@@ -337,15 +328,14 @@ test("an instance, a key ring and keys of every kind are created, sorted and fou
     await press(page, "New instance");
     await page.getByLabel("Name").fill("shop");
     await page.getByLabel("Deletion policy").selectOption("scheduled");
-    await press(page, "Create instance");
+    await change(page, "Create instance");
     await page.getByText("this instance (scheduled)").waitFor();
     const sam = await visitor();
     sam.setDefaultTimeout(120_000);
     await signIn(sam, person("sam", [["Manager", "instance:shop"]]));
     await sam.goto(`${here}/console/instances/shop`);
     await sam.getByLabel("New key ring").fill("till");
-    await press(sam, "Create key ring");
-    await said(sam, "The key ring was created.");
+    await change(sam, "Create key ring");
     await sam.goto(`${here}/console/keys/new?instance=shop`);
     const offered = await sam.locator("#algorithm option").evaluateAll((all) => all.map((it) => it.value));
     assert.ok(offered.length > 20);
@@ -357,8 +347,7 @@ test("an instance, a key ring and keys of every kind are created, sorted and fou
         await sam.getByLabel("Name").fill(algorithm);
         await sam.getByLabel("Description").fill(`Made for ${algorithm.toUpperCase()}.`);
         await sam.getByLabel("Algorithm").selectOption(algorithm);
-        await press(sam, "Create key");
-        await said(sam, "The key was created.");
+        await change(sam, "Create key");
     }
     const access = sam.getByRole("region", { name: "Who has access" }).getByRole("rowheader");
     assert.deepEqual(await access.allTextContents(), ["principal:sam"]);
@@ -394,21 +383,21 @@ test("a text is encrypted and decrypted, and a purged key leads to its receipts"
     await button("Decrypt");
     await said(page, "Decrypted with version 1.");
     assert.equal(await page.getByLabel("Plaintext").inputValue(), text);
+    const ciphertext = await page.getByLabel("Ciphertext").inputValue();
     await page.getByLabel("Associated data").fill("row 8");
+    await page.keyboard.press("Enter");
     await button("Decrypt");
     await page.getByRole("alert").waitFor();
+    assert.equal(await page.getByLabel("Ciphertext").inputValue(), ciphertext, "Enter does not encrypt");
 
     await page.goto(`${here}/console/approvals/${asks("--instance", "vault", "key", "delete", "tried", "--yes")}`);
-    await page.getByLabel("Type tried to confirm").fill("tried");
-    await page.getByRole("button", { name: "Approve" }).click();
+    await approve(page, "tried");
     await open(page, "tried", "vault&state=destroyed");
     await press(page, "Purge…");
     await page.getByText(`Keep the key's ID, ${id}.`).waitFor();
-    await page.getByLabel("Type tried to confirm").fill("tried");
-    await page.getByRole("button", { name: "Purge" }).click();
-    await said(page, "The key was purged.");
+    await confirm(page, "vault/tried");
     await page.goto(`${here}/console/keys/${id}`);
-    await state(page, "Erasure");
+    await heading(page, "Erasure");
     await page.getByRole("rowheader", { name: "Node 1" }).waitFor();
     assert.match(await page.locator("main dl").innerText(), new RegExp(`vault\\s+Key name\\s+removed by the purge\\s+Key ID\\s+${id}`));
     await press(page, "Erasures");
@@ -423,26 +412,18 @@ const download = async (page, name) => {
     return file.path();
 };
 
-/** Unfolds the confirmation in a row, and presses its button. */
-async function confirmInRow(row, button) {
-    await row.locator(".sure summary").click();
-    await row.getByRole("button", { name: button }).click();
-}
-
 test("a security officer takes a principal from its creation to its end", async () => {
     const page = await visitor({ javaScriptEnabled: false });
     await signIn(page, admin);
     await page.goto(`${here}/console/access/new-principal`);
     await page.getByLabel("Name").fill("abel");
+    await press(page, "Create…");
     await page.getByLabel("Your token").fill(admin);
-    await press(page, "Create principal");
-    await said(page, "The principal was created.");
+    await confirm(page);
     await page.getByLabel("Email address").fill("abel@example.org");
-    await press(page, "Save address");
-    await said(page, "The email address was saved.");
+    await change(page, "Save address");
     await page.getByLabel("Group", { exact: true }).fill("clerks");
-    await press(page, "Add to group");
-    await said(page, "added to the group");
+    await change(page, "Add to group");
     const shown = () => cli("principal", "show", "abel").principal;
     assert.deepEqual((({ email, groups }) => [email, groups])(shown()), ["abel@example.org", ["clerks"]]);
 
@@ -453,25 +434,18 @@ test("a security officer takes a principal from its creation to its end", async 
     const fields = { Scope: "ring:finance/billing", "Expires (UTC)": "2090-03-01", "Only these actions": "Encrypt, GetKey", "Encryption context": "tenant=a" };
     for (const [label, text] of Object.entries(fields)) await page.getByLabel(label).fill(text);
     await page.getByLabel("Allow no other pairs").check();
-    await press(page, "Grant role");
-    await said(page, "The role was granted.");
+    await change(page, "Grant role");
     const row = (text) => page.getByRole("row").filter({ hasText: text });
     const expected = /until 2090-03-01 00:00:00 UTC\s+only Encrypt, GetKey\s+context tenant=a \(no other pairs\)\s+ring:finance\/billing/;
     assert.match(await row("Reader").innerText(), expected);
 
-    await confirmInRow(row("Reader"), "Remove role");
-    await said(page, "The role was removed.");
+    await change(page, "Remove Reader");
     await page.getByText("No role is bound").waitFor();
-    await confirmInRow(row("corp:abel-1"), "Confirm revocation");
-    await said(page, "The credential was revoked.");
-    await confirmInRow(row("token"), "Confirm revocation");
-    await said(page, "The token was revoked.");
-    await confirmInRow(page.locator("form", { hasText: "clerks" }), "Remove from group");
-    await said(page, "removed from the group");
-    await press(page, "Disable…");
-    await page.getByLabel("Type abel to confirm").fill("abel");
-    await press(page, "Disable principal");
-    await state(page, "abel Disabled");
+    await change(page, /^Revoke .*corp:abel-1/);
+    await change(page, "Revoke the token");
+    await change(page, "Remove from clerks");
+    await change(page, "Disable…");
+    await heading(page, "abel Disabled");
     assert.deepEqual((({ disabled, groups, credentials }) => [disabled, groups, credentials])(shown()), [true, [], []]);
     await page.goto(`${here}/console/access`);
     const names = await page.locator("tbody th a").allTextContents();
@@ -491,35 +465,25 @@ test("an approval policy is set, guards a final deletion, and is removed with ap
     await wants.getByText("Choose actions instead of a preset").click();
     for (const label of ["DeleteKey", "ExportKey", "Also cover the existing keys"]) await wants.getByLabel(label).check();
     await wants.getByLabel("Time to approve").fill("2");
-    await wants.getByLabel("Type deeds to confirm").fill("deed");
-    await press(wants, "Set policy");
-    await refused(wants, "The name does not match");
     const securityKeys = wants.getByLabel("Require signatures from security keys");
     await securityKeys.check();
-    await wants.getByLabel("Type deeds to confirm").fill("deeds");
     await press(wants, "Set policy");
     await refused(wants, "eligible approvers: none");
     assert.ok(await securityKeys.isChecked());
     await securityKeys.uncheck();
-    await wants.getByLabel("Type deeds to confirm").fill("deeds");
-    await press(wants, "Set policy");
-    await said(wants, "The approval policy was set.");
+    await change(wants, "Set policy");
     const policy = () => cli("policy", "list", "instance:deeds").policies[0] ?? null;
     assert.deepEqual((({ operations, approvers, ttl_s }) => [operations, approvers, ttl_s])(policy()), [["DeleteKey", "ExportKey"], 2, 2 * 86_400]);
 
     await agrees.goto(`${here}/console/approvals/${asks("--instance", "deeds", "key", "delete-now", "old", "--yes")}`);
-    await state(agrees, "Delete now: old");
     await agrees.getByText("can never be decrypted again").waitFor();
     await agrees.getByText(`Keep the key's ID, ${id}.`).waitFor();
-    await agrees.getByLabel("Type old to confirm").fill("old");
-    await agrees.getByRole("button", { name: "Approve" }).click();
-    await said(agrees, "You approved the request.");
+    await approve(agrees, "old");
 
     await press(wants, "Remove…");
-    await wants.getByLabel("Type deeds to confirm").fill("deeds");
     await wants.getByLabel("Reason").fill("CHG-9");
-    await press(wants, "Submit for approval");
-    await said(wants, "This change requires approval.");
+    await confirm(wants);
+    await said(wants, "Open.");
     assert.notEqual(policy(), null);
     await agrees.goto(wants.url());
     await agrees.getByText("CHG-9").waitFor();
@@ -534,8 +498,8 @@ test("an Auditor downloads a receipt that the command line verifies", async () =
     await press(page, "Erasures");
     await page.getByRole("row").filter({ hasText: "in the instance finance" }).getByRole("link").click();
     // The nodes have been erasing this key since the first test.
-    await state(page, "Erasure");
-    while (await page.getByText("Not every node has signed").count()) await page.waitForTimeout(500).then(() => page.reload());
+    await heading(page, "Erasure");
+    await until(async () => (await page.reload()) && (await page.getByText("Not every node has signed").count()) === 0);
     const [file, trust] = [await download(page, "Download receipt"), pki("node-keys")];
     writeFileSync(trust, run(["--token-file", tokenFile("audrey"), "-o", "table", "erasure", "list", "--node-keys"]));
     const id = new URL(page.url()).pathname.split("/").pop();
@@ -582,22 +546,35 @@ test("the audit filter takes what the list prints, and users' text stays text in
     assert.deepEqual(cells(record).slice(1, 4), ["'@sum", "CreateKey", "finance/bonus"]);
 });
 
-test("whoever goes back and sends a form again is told that nothing has changed", async () => {
-    for (const javaScriptEnabled of [true, false]) {
-        cli("key", "create", `again-${javaScriptEnabled}`);
-        const { id } = cli("key", "show", `again-${javaScriptEnabled}`).key;
-        const page = await visitor({ javaScriptEnabled });
-        await signIn(page, mary);
-        await page.goto(`${here}/console/keys/${id}`);
-        const form = await page.locator("main form input[name=request_id]").first().inputValue();
-        await press(page, "Rotate");
-        await said(page, "The key was rotated.");
-        // As an old page has it that the browser has kept.
-        await page.locator("main form input[name=request_id]").first().evaluate((it, old) => { it.value = old; }, form);
-        await press(page, "Rotate");
-        await said(page, "This form was already submitted, so");
-        assert.equal(cli("key", "show", id).key.primary_version, 2);
-    }
+test("a confirmation that is sent again makes no second change", async () => {
+    const { id } = cli("key", "create", "again").key;
+    const page = await visitor();
+    await signIn(page, mary);
+    await page.goto(`${here}/console/keys/${id}`);
+    await press(page, "Rotate…");
+    await heading(page, "Confirm the change");
+    const pages = await page.locator("main form").evaluate((form) => {
+        const submit = () => fetch(form.action, { method: "POST", body: new URLSearchParams(new FormData(form)) });
+        return Promise.all([submit(), submit()]).then((all) => all.map((it) => [it.status, it.url]));
+    });
+    await confirm(page);
+
+    assert.deepEqual(pages, [[200, page.url()], [200, page.url()]]);
+    assert.equal(cli("key", "show", id).key.primary_version, 2);
+});
+
+test("a double tap on Sign in signs in, although the response is slow", async () => {
+    const page = await visitor();
+    await page.goto(`${here}/console/keys`);
+    const network = await page.context().newCDPSession(page);
+    await network.send("Network.enable");
+    await network.send("Network.emulateNetworkConditions", { offline: false, latency: 400, downloadThroughput: -1, uploadThroughput: -1 });
+    await page.getByLabel("Token").fill(mary);
+    await page.getByRole("button", { name: "Sign in" }).evaluate((button) => {
+        button.click();
+        setTimeout(() => button.click(), 200);
+    });
+    await heading(page, "Keys");
 });
 
 test("a KMIP object shows its attributes as text, and the policy form warns of its client", async () => {
@@ -640,17 +617,22 @@ test("every kind of page can be read by everybody, in light, in the dark and on 
         sign: "/keys/signer/sign", "public-key": "/keys/signer/public-key",
         edit: `/keys/${id}/edit`, encrypt: `/keys/${id}/encrypt`, "new-instance": "/new-instance",
         overview: "", keys: "/keys", "no-keys": "/keys?search=nothing", "new-key": "/keys/new", key: `/keys/${id}`,
-        delete: `/keys/${id}/delete`, approvals: "/approvals",
+        aliases: `/keys/${id}/aliases`, approvals: "/approvals?state=any", ask: "/access/ask", passkeys: "/passkeys",
         approval: `/approvals/${asked}`, instances: "/instances", instance: "/instances/vault", access: "/access",
-        audit: "/audit?who=mary", cluster: "/cluster", seal: "/cluster/seal", missing: "/nothing-here",
+        audit: "/audit?who=mary", cluster: "/cluster", missing: "/nothing-here",
         "new-principal": "/access/new-principal", principal: "/access/principal?principal=mary", grant: "/access/grant",
-        "disable-principal": "/access/disable?principal=admin", roles: "/access/roles?search=finance", tokens: "/access/tokens?skip=70",
-        policies: "/policies", policy: "/policies/edit?scope=instance:vault", "remove-policy": "/policies/remove?scope=instance:vault",
+        roles: "/access/roles?search=finance", tokens: "/access/tokens?skip=70",
+        policies: "/policies", policy: "/policies/edit?scope=instance:vault",
     };
     const ofAuditor = { "auditor-overview": "", "auditor-key": `/keys/${id}`, erasures: "/erasures" };
     const page = await visitor();
     await page.goto(`${sso}/console`);
     await checkAccessibility(page, "sign-in");
+    await signIn(page, mary);
+    await open(page, "hostile");
+    await press(page, "Request deletion…");
+    await heading(page, "Confirm the change");
+    await checkAccessibility(page, "confirmation");
     for (const [token, paths] of [[admin, pages], [audrey, ofAuditor]]) {
         await page.context().clearCookies();
         await signIn(page, token);
@@ -664,6 +646,8 @@ test("every kind of page can be read by everybody, in light, in the dark and on 
 
 test("twenty rows of a list fit a window, and several keys are changed at once", checkLists);
 
+test("a change of many keys finishes without its browser", checkLeavingEarly);
+
 test("a certificate signs in, and its session works nowhere else", async () => {
     const origin = tls(1);
     const clientCertificates = [1, 2].map((node) => ({ origin: tls(node), certPath: pki("admin.pem"), keyPath: pki("admin.key") }));
@@ -676,7 +660,7 @@ test("a certificate signs in, and its session works nowhere else", async () => {
     // Cookies are the same for all ports: it is good on another node, too.
     await page.goto(`${tls(2)}/console/keys`);
     await page.getByRole("heading", { name: "Keys" }).waitFor();
-    assert.equal(await status(origin, "/console/keys", cookie), 303, "without the certificate");
+    assert.equal(await status(origin, "/console/keys", cookie), 401, "without the certificate");
 });
 
 /** How a node answers whoever shows a cookie, from another address if one is given. */
@@ -693,10 +677,10 @@ test("stolen and replayed cookies open nothing", async () => {
     const [cookie] = await page.context().cookies();
     assert.equal(await status(tls(1), "/console/keys", cookie), 200);
     assert.equal(await status(tls(3), "/console/keys", cookie), 200, "it is good on every node");
-    assert.equal(await status(tls(1), "/console/keys", cookie, "127.0.0.2"), 303, "from elsewhere");
+    assert.equal(await status(tls(1), "/console/keys", cookie, "127.0.0.2"), 401, "from elsewhere");
     await press(page, "Sign out");
-    await said(page, "You have signed out.");
-    assert.equal(await status(tls(2), "/console/keys", cookie), 303, "on any node, once she has signed out");
+    await heading(page, "Sign in");
+    assert.equal(await status(tls(2), "/console/keys", cookie), 401, "on any node, once she has signed out");
 });
 
 test("forms of another site, and of another person, change nothing", async () => {
@@ -705,9 +689,11 @@ test("forms of another site, and of another person, change nothing", async () =>
     const path = `/console/keys/${id}/disable`;
     const page = await visitor();
     await signIn(page, mary);
-    await page.goto(`${here}${path}`);
+    await open(page, "target");
+    await press(page, "Disable…");
+    await heading(page, "Confirm the change");
     const fields = await page.locator("main form input").evaluateAll((all) => all.map((it) => [it.name, it.value]));
-    const form = Object.fromEntries([...fields, ["name", "target"]]);
+    const form = Object.fromEntries([...fields, ["typed", "default/target"]]);
 
     // The same fields from a page of another site.
     const inputs = Object.entries(form).map(([name, value]) => `<input name="${name}" value="${value}">`).join("");
@@ -725,31 +711,12 @@ test("forms of another site, and of another person, change nothing", async () =>
     // A form that was made for mary, sent by whoever has signed in since.
     const administrator = await visitor();
     await signIn(administrator, admin);
-    await administrator.goto(`${here}${path}`);
-    await administrator.getByLabel("Type target to confirm").fill("target");
+    await open(administrator, "target");
+    await press(administrator, "Disable…");
     await administrator.locator("main form input[name=session]").evaluate((it, session) => { it.value = session; }, form.session);
-    await press(administrator, "Disable");
+    await confirm(administrator, "default/target");
     await administrator.getByRole("alert").filter({ hasText: "belongs to another session" }).waitFor();
     assert.equal(cli("key", "show", "target").key.state, "Enabled");
-});
-
-test("while the cluster is sealed, the console says who has to do what", async () => {
-    const page = await visitor();
-    await signIn(page, admin);
-    await page.goto(`${here}/console/cluster/seal`);
-    await page.getByLabel("Type dev to confirm").fill("dev");
-    await press(page, "Seal the cluster");
-    await page.getByRole("heading", { name: "The cluster is sealed" }).waitFor();
-    await picture(page, "sealed-light");
-    const unseal = (share) => cli("operator", "unseal", "--share-file", pki(`../shares/share-${share}.txt`));
-    unseal(1);
-    await page.getByText("1 of 3 shares submitted").waitFor();
-    await picture(page, "unsealing-light");
-    unseal(2);
-    unseal(3);
-    await page.getByRole("heading", { name: "Sign in" }).waitFor();
-    await page.goto(`${here}/console/keys`);
-    await page.getByRole("heading", { name: "Sign in" }).waitFor();
 });
 
 test("nothing was loaded from elsewhere, and no script of a stranger has run", () => assert.deepEqual(faults, []));

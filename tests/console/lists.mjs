@@ -1,11 +1,7 @@
 // The lists with many keys: 3,000 in three instances at full scale.
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import https from "node:https";
-import { text } from "node:stream/consumers";
 import { checkAccessibility } from "./accessibility.mjs";
-import { cli, here, isFullScale, person, picture, pki, press, signIn, tls, visitor } from "./world.mjs";
+import { call, cli, here, isFullScale, person, picture, press, signIn, until, visitor } from "./world.mjs";
 
 const INSTANCES = ["retail", "wholesale", "treasury"];
 const KEYS_PER_INSTANCE = isFullScale ? 1_000 : 8;
@@ -14,19 +10,12 @@ const WINDOW = { width: 1366, height: 900 };
 const MIN_VISIBLE_ROWS = 20;
 
 async function createKey(token, instance, alias) {
-    const request = https.request(`${tls(1)}/conclave.v1.Keys/CreateKey`, {
-        method: "POST",
-        ca: readFileSync(pki("ca.pem")),
-        headers: { authorization: `Bearer ${token}`, "content-type": "application/json", "x-conclave-instance": instance },
-    });
-    request.end(JSON.stringify({
+    const { status, body } = await call("Keys/CreateKey", token, instance, {
         alias,
         description: "Customer records, with their addresses and payment details",
         labels: { team: instance, environment: "production", "cost-centre": "4711" },
-    }));
-
-    const [response] = await once(request, "response");
-    assert.equal(response.statusCode, 200, await text(response));
+    });
+    assert.equal(status, 200, body);
 }
 
 /** Fills one instance after the other, and returns the token of their Manager. */
@@ -84,6 +73,11 @@ export async function checkLists() {
     await page.getByLabel("Select all keys on this page").check();
     await page.getByLabel(`Select retail/${alias}`).uncheck();
     await page.getByText("2 selected").waitFor();
+    await page.getByLabel("Name or ID").fill("customer-1");
+    await page.getByText("includes 2 keys that this page does not show").waitFor();
+    // Enter searches, and presses none of the buttons for the selection.
+    await Promise.all([page.waitForEvent("load"), page.getByLabel("Name or ID").press("Enter")]);
+    await page.getByText("2 selected").waitFor();
     await press(page, "Disable…");
     await page.getByLabel("Type 2 keys to confirm").fill("2 keys");
     await checkAccessibility(page, "selected-keys");
@@ -95,11 +89,34 @@ export async function checkLists() {
     assert.deepEqual(states(), ["Enabled", "Disabled", "Disabled"]);
 
     const plain = await visitor({ javaScriptEnabled: false, storageState: await page.context().storageState() });
-    await plain.goto(here + await page.getByRole("link", { name: "Back to the list" }).getAttribute("href"));
+    await plain.goto(`${here}/console/keys?search=${alias}`);
     for (const instance of ["retail", "treasury"]) await plain.getByLabel(`Select ${instance}/${alias}`).check();
     await press(plain, "Enable…");
     await plain.getByText(`retail/${alias}: its state is Enabled.`).waitFor();
     await press(plain, "Enable 1 key");
     await plain.getByText("Changed: 1 of 1.").waitFor();
     assert.deepEqual(states(), ["Enabled", "Disabled", "Enabled"]);
+}
+
+/** Closes the connection right after submitting a change of many keys, and then submits it twice more. */
+export async function checkLeavingEarly() {
+    const page = await visitor();
+    await signIn(page, person("lars", [["Manager", "instance:retail"]]));
+    await page.goto(`${here}/console/keys`);
+    await page.getByLabel("Select all keys on this page").check();
+    await press(page, "Disable…");
+    const count = await page.locator("tbody tr").count();
+    await page.getByLabel("to confirm").fill(`${count} keys`);
+
+    const form = await page.locator("main form").evaluate((it) => String(new URLSearchParams(new FormData(it))));
+    const submit = (waits) => page.evaluate(async ([body, waits]) => {
+        const options = { method: "POST", body: new URLSearchParams(body), signal: AbortSignal.timeout(waits) };
+        return fetch("/console/selected-keys", options).then((it) => it.text(), () => undefined);
+    }, [form, waits]);
+    const disabled = () => cli("--instance", "retail", "key", "list", "--state", "disabled").keys.length;
+    // The first attempts end before the node has the form.
+    for (let waits = 2; disabled() === 0; waits *= 2) await submit(waits);
+    await until(() => disabled() === count);
+
+    for (const text of await Promise.all([submit(60_000), submit(60_000)])) assert.ok(text.includes(`Changed: ${count} of ${count}.`));
 }

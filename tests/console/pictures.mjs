@@ -32,6 +32,6 @@ const open = () => page.goto(`${here}/console/keys?search=orders`).then(() => pr
 // Nodes report uses every few seconds.
 for (await open(); !(await page.getByRole("cell", { name: "Encrypt" }).count()); await open()) await page.waitForTimeout(500);
 await press(page, "Disable…");
-await page.getByLabel("Type orders to confirm").waitFor();
+await page.getByLabel("Type default/orders to confirm").waitFor();
 await show("disable");
 await stop();

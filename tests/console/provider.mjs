@@ -1,11 +1,12 @@
 // An OpenID provider on loopback: oidc-provider, with a login form that asks only for a name.
 import { generateKeyPairSync } from "node:crypto";
+import { writeFileSync } from "node:fs";
 import http from "node:http";
 import Provider from "oidc-provider";
-import { PROVIDER_HOST } from "./world.mjs";
+import { cli, configure, nodes, pki, press, PROVIDER_HOST, until } from "./world.mjs";
 
 /** Starts a provider with the client `console`. Returns its URL and its server. */
-export async function startProvider(secret, redirects) {
+async function startProvider(secret, redirects) {
     const server = http.createServer();
     await new Promise((ready) => server.listen(0, PROVIDER_HOST, ready));
     const url = `http://${PROVIDER_HOST}:${server.address().port}`;
@@ -34,4 +35,23 @@ export async function startProvider(secret, redirects) {
         return provider.interactionFinished(request, response, { login: { accountId }, consent: { grantId: await grant.save() } });
     });
     return { url, server };
+}
+
+/** Lets users sign in at `origin` through the issuer `corp`. Returns the provider's server. */
+export async function startSingleSignOn(origin) {
+    const [secret, file] = ["a secret: 100% & more", pki("sso-secret")];
+    const { url, server } = await startProvider(secret, [`${origin}/console/sso/callback`]);
+    cli("issuer", "add", "corp", "--url", url, "--audience", "console");
+    writeFileSync(file, `${secret}\r\n`, { mode: 0o600 });
+    configure((toml) => toml.replace("[console]", `[console]\nsso_issuer = "corp"\nsso_client_secret_file = "${file}"`));
+
+    for (const { local } of nodes) {
+        await until(async () => (await (await fetch(`http://${local}/console`)).text()).includes("Continue with corp"));
+    }
+    return server;
+}
+
+export async function logIn(page, account) {
+    await page.getByLabel("Account").fill(account);
+    await press(page, "Log in");
 }

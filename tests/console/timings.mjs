@@ -6,7 +6,7 @@ const { id } = cli("key", "create", `timed-${process.pid}`, "--description", "a 
 const paths = [
     "", "/keys", "/keys?search=timed", "/keys?search=nothing", "/keys?text=bench", "/keys?text=rare", "/keys?text=nothing",
     "/keys?state=disabled", "/keys?order=oldest", "/keys?order=newest", "/keys?order=name", "/keys?order=name&text=nothing",
-    "/keys/new", `/keys/${id}`, `/keys/${id}/edit`, `/keys/${id}/encrypt`, `/keys/${id}/delete`,
+    "/keys/new", `/keys/${id}`, `/keys/${id}/edit`, `/keys/${id}/encrypt`,
     "/approvals", "/instances", "/instances/default", "/policies", "/access", "/access/roles", "/access/tokens", "/audit", "/erasures", "/cluster",
 ];
 

@@ -1,10 +1,15 @@
 // A development cluster, its command line, and browsers.
+import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import https from "node:https";
+import { text } from "node:stream/consumers";
 import { setTimeout as pause } from "node:timers/promises";
 import { chromium } from "playwright-core";
 
-const [binary, dir] = [process.env.CONCLAVE, process.env.CONCLAVE_DEV];
+const binary = process.env.CONCLAVE;
+export const dir = process.env.CONCLAVE_DEV;
 export const nodes = JSON.parse(readFileSync(`${dir}/dev.json`)).nodes;
 /** Without TLS, on the same machine. */
 export const here = `http://${nodes[0].local}`;
@@ -58,21 +63,54 @@ export function person(name, roles) {
     return readFileSync(file, "utf8").trim();
 }
 
-/** Restarts a node with these environment variables, and returns its process once its peers have unsealed it. */
-export async function restart(id, settings) {
-    const isReady = () => fetch(`http://${nodes[id - 1].local}/readyz`).then((it) => it.ok, () => false);
-    const pid = Number(readFileSync(`${dir}/node-${id}/pid`, "utf8"));
-    const isRunning = () => { try { return process.kill(pid, 0); } catch { return false; } };
-    process.kill(pid);
-    while (isRunning()) await pause(50);
-    const env = { PATH: process.env.PATH, ...settings };
-    const node = spawn(binary, ["server", "--config", `${dir}/node-${id}/conclave.toml`], { env, stdio: "ignore" });
-    while (!(await isReady())) {
-        if (node.exitCode !== null) throw new Error(`node ${id} has exited with ${node.exitCode}`);
+/** Calls an RPC as JSON, which is much faster than starting the command line. Returns the status and the body. */
+export async function call(rpc, token, instance, message) {
+    const request = https.request(`${tls(1)}/conclave.v1.${rpc}`, {
+        method: "POST",
+        ca: readFileSync(pki("ca.pem")),
+        headers: { authorization: `Bearer ${token}`, "content-type": "application/json", "x-conclave-instance": instance },
+    });
+    request.end(JSON.stringify(message));
+
+    const [response] = await once(request, "response");
+    return { status: response.statusCode, body: await text(response) };
+}
+
+/** Waits until `holds` returns something true, and returns that. */
+export async function until(holds) {
+    const deadline = Date.now() + 60_000;
+    for (;;) {
+        const result = await holds();
+        if (result) return result;
+        if (Date.now() > deadline) throw new Error(`this never held: ${holds}`);
         await pause(100);
     }
-    return node;
 }
+
+const configOf = (id) => `${dir}/node-${id}/conclave.toml`;
+const isReady = (id) => fetch(`http://${nodes[id - 1].local}/readyz`).then((it) => it.ok, () => false);
+const restarted = new Map();
+
+/** Sends a signal to a node. */
+export function signal(id, name) {
+    process.kill(restarted.get(id)?.pid ?? Number(readFileSync(`${dir}/node-${id}/pid`, "utf8")), name);
+}
+
+/** Starts a node that has died, and waits until its peers have unsealed it. */
+export async function revive(id) {
+    restarted.set(id, spawn(binary, ["server", "--config", configOf(id)], { env: { PATH: process.env.PATH }, stdio: "ignore" }));
+    await until(() => isReady(id));
+}
+
+/** Edits the configuration of every node, and reloads it. */
+export function configure(edit) {
+    for (const id of [1, 2, 3]) {
+        writeFileSync(configOf(id), edit(readFileSync(configOf(id), "utf8")));
+        signal(id, "SIGHUP");
+    }
+}
+
+export const unseal = (share) => cli("operator", "unseal", "--share-file", `${dir}/shares/share-${share}.txt`);
 
 /** Chromium without its windows and menus, which would use most of the CPU time. */
 const CHROMIUM = "/usr/lib/chromium/chromium-headless-shell";
@@ -82,7 +120,10 @@ export async function start() {
     const args = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-gpu"];
     browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? CHROMIUM, args });
 }
-export const stop = () => browser.close();
+export async function stop() {
+    for (const node of restarted.values()) node.kill();
+    await browser.close();
+}
 /** Each visitor has browser processes of its own. */
 export const closeVisitors = () => Promise.all(browser.contexts().map((context) => context.close()));
 
@@ -101,7 +142,7 @@ export async function visitor(options = {}) {
     page.on("pageerror", (error) => faults.push(String(error)));
     page.on("dialog", (dialog) => { faults.push(`a script has run: ${dialog.message()}`); dialog.dismiss(); });
     page.on("request", (request) => {
-        if (!["127.0.0.1", PROVIDER_HOST].includes(new URL(request.url()).hostname)) faults.push(`asked ${request.url()}`);
+        if (!["127.0.0.1", "localhost", PROVIDER_HOST].includes(new URL(request.url()).hostname)) faults.push(`asked ${request.url()}`);
     });
     return page;
 }
@@ -117,10 +158,27 @@ export async function signIn(page, token, at = here) {
 export const press = (page, name) =>
     page.getByRole("link", { name }).or(page.getByRole("button", { name })).first().click();
 
+export const heading = (page, name) => page.getByRole("heading", { level: 1, name }).waitFor();
+export const said = (page, text) => page.getByRole("status").filter({ hasText: text }).waitFor();
+export const refused = (page, text) => page.getByRole("alert").filter({ hasText: text }).waitFor();
+
+/** Submits the confirmation that is open, with the name that it must ask for, if any. */
+export async function confirm(page, name) {
+    await heading(page, "Confirm the change");
+    if (name) await page.getByLabel(`Type ${name} to confirm`).fill(name);
+    await Promise.all([page.waitForEvent("load"), press(page, /^(Confirm|Submit for approval)$/)]);
+}
+
+/** Submits a form, and then its confirmation, which must succeed. */
+export async function change(page, button, name) {
+    await page.getByRole("button", { name: button }).click();
+    await confirm(page, name);
+    assert.deepEqual(await page.getByRole("alert").allTextContents(), []);
+}
+
 /** Where pictures go, for people to look at. */
 const pictures = process.env.PICTURES ?? "target/console";
 export async function picture(page, name, { fullPage = true } = {}) {
     mkdirSync(pictures, { recursive: true });
-    // Hiding the caret leaves style attributes behind, which violate the content security policy when htmx copies them.
-    await page.screenshot({ path: `${pictures}/${name}.png`, fullPage, caret: "initial" });
+    await page.screenshot({ path: `${pictures}/${name}.png`, fullPage });
 }

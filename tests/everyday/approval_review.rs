@@ -152,14 +152,15 @@ fn the_console_takes_a_reason(shop: &ApprovalReviewFixture) -> Result<()> {
     let admin =
         ConsoleTestBrowser::sign_in(&shop.cluster, &shop.cluster.token_file().to_string_lossy())?;
     let path = format!("/console/keys/{}/delete", shop.key_id);
-    let form = admin.get(&path)?;
-    contains_all("the form", &form, &["name=\"reason\""])?;
-    let hidden = |name: &str| between(&form, &format!("name=\"{name}\" value=\""), "\"");
-    let (request_id, session) = (hidden("request_id")?, hidden("session")?);
-    let fields = format!(
-        "request_id={request_id}&session={session}&name=orders&force=yes&reason=gr%C3%BCn+50%25"
-    );
-    let id = between(&admin.send("POST", &path, &fields)?, "/console/approvals/", "?")?;
+    let hidden = |page: &str, name: &str| between(page, &format!("name=\"{name}\" value=\""), "\"");
+    let fields = format!("session={}&force=yes", hidden(&admin.get("/console")?, "session")?);
+    let page = admin.send("POST", &path, &fields)?;
+    contains_all("the confirmation", &page, &["name=\"reason\""])?;
+
+    let terms = hidden(&page, "confirmed")?.replace(' ', "+");
+    let name = between(&page, "Type <code>", "<")?;
+    let fields = format!("{fields}&confirmed={terms}&typed={name}&reason=gr%C3%BCn+50%25");
+    let id = between(&admin.send("POST", &path, &fields)?, "/console/approvals/", "\r")?;
     let request = shop.request(&id)?;
     ensure(request["reason"] == "grün 50%", || request.to_string())?;
     shop.admin.ok(&["approval", "withdraw", &id]).map(drop)
@@ -194,9 +195,7 @@ impl ConsoleTestBrowser {
         let address = format!("{}:{LOCAL_PORT}", cluster.network().local_ip(1));
         let anonymous = ConsoleTestBrowser { address, cookie: String::new() };
         let token = fs::read_to_string(cluster.dir().join(token_file))?;
-        let form = anonymous.get("/console/sign-in")?;
-        let request_id = between(&form, "name=\"request_id\" value=\"", "\"")?;
-        let fields = format!("request_id={request_id}&token={}", token.trim());
+        let fields = format!("token={}", token.trim());
         let response = anonymous.send("POST", "/console/sign-in", &fields)?;
         Ok(ConsoleTestBrowser { cookie: between(&response, "set-cookie: ", ";")?, ..anonymous })
     }

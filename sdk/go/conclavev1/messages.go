@@ -118,7 +118,7 @@ type Credential struct {
 	Kind string `json:"kind,omitzero"`
 
 	// A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `TYPE:KEY` with a
-	// signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`.
+	// signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`. A passkey has `passkey:KEY:ORIGIN`.
 	ID string `json:"id,omitzero"`
 
 	// When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other
@@ -351,7 +351,8 @@ type AddCredentialRequest struct {
 	JWTSubject *string `json:"jwtSubject,omitzero"`
 
 	// A public key for signing approvals: the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key
-	// for Ed25519 or P-256, which can be a security key. It cannot be used to authenticate.
+	// for Ed25519 or P-256, which can be a security key. The origin of a passkey follows as one more SSH string.
+	// It cannot be used to authenticate.
 	SigningKey []byte `json:"signingKey,omitzero" conclave:"secret"`
 
 	// `ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither
@@ -9222,6 +9223,9 @@ type ApprovalPolicy struct {
 
 	// Whether the policy of an instance is exclusive.
 	Exclusive bool `json:"exclusive,omitzero"`
+
+	// Whether a passkey can sign an approval. If so, `signed` is true too.
+	Passkeys bool `json:"passkeys,omitzero"`
 }
 
 func (m ApprovalPolicy) Format(f fmt.State, _ rune) {
@@ -9435,6 +9439,10 @@ type SetApprovalPolicyRequest struct {
 	// For an instance: until the team accepts them, no cluster-wide role votes under this policy, and newer cluster-wide roles
 	// and credentials from outside use no key. Requires feature level 16.
 	Exclusive *bool `json:"exclusive,omitzero"`
+
+	// Whether approvers can sign with passkeys in the console, which trusts the node that serves the page. True implies
+	// `signed`. Requires feature level 16.
+	Passkeys *bool `json:"passkeys,omitzero"`
 }
 
 func (m SetApprovalPolicyRequest) Format(f fmt.State, _ rune) {
@@ -9577,7 +9585,7 @@ type Approval struct {
 	Irreversible string `json:"irreversible,omitzero"`
 
 	// Why the credential of this call can neither approve nor reject the request although `waits_for_caller` is true, for
-	// example because it is newer than the request. Empty if it can. Returned only by `GetApproval`.
+	// example because it is newer than the request. Empty if it can.
 	CredentialProblem string `json:"credentialProblem,omitzero"`
 
 	// Whom the call affects, in whole sentences: for example, the roles of a principal that gets a credential, or the members
@@ -9600,6 +9608,22 @@ type Approval struct {
 
 	// The names that those descriptions have for IDs, so that a client can describe the signed command by itself.
 	Names map[string]string `json:"names,omitempty"`
+
+	// What the last approval would change, or why the call would fail, in whole sentences. Signatures do not cover it.
+	// Returned only by `GetApproval`, while the request is open.
+	Effects []string `json:"effects,omitempty"`
+
+	// Whether a passkey can sign this open request.
+	Passkeys bool `json:"passkeys,omitzero"`
+
+	// Name of the principal that rejected or withdrew the request.
+	ClosedBy string `json:"closedBy,omitzero"`
+
+	// That principal's reason, from the metadata `x-conclave-reason`. Untrusted text.
+	ClosingReason string `json:"closingReason,omitzero"`
+
+	// Why the request is void or has failed, in whole sentences.
+	Explanation string `json:"explanation,omitzero"`
 }
 
 func (m Approval) Format(f fmt.State, _ rune) {
@@ -9680,7 +9704,8 @@ func (m Statement) LogValue() slog.Value {
 
 // A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string "conclave approval
 // v1", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`,
-// covers the digest in lower-case hex and a line feed. A security key must report user presence.
+// covers the digest in lower-case hex and a line feed. A security key must report user presence, and a passkey also user
+// verification.
 type Signature struct {
 	// The approver's public key, as in `AddCredentialRequest`.
 	Key []byte `json:"key,omitempty" conclave:"secret"`
@@ -9706,6 +9731,22 @@ type ListApprovalsRequest struct {
 
 	// The `next_cursor` of the previous page. Empty for the first page.
 	Cursor string `json:"cursor,omitzero"`
+
+	// Begin with the newest request instead of the oldest. Requires feature level 16.
+	NewestFirst bool `json:"newestFirst,omitzero"`
+
+	// Return only requests that wait for the caller's approval, or for its signature as the requester. Requires feature
+	// level 16.
+	WaitsForCaller bool `json:"waitsForCaller,omitzero"`
+
+	// Return only requests of the principal with this name or ID. Requires feature level 16.
+	RequestedBy string `json:"requestedBy,omitzero"`
+
+	// Return only requests in the instance with this name or ID. Requires feature level 16.
+	Instance string `json:"instance,omitzero"`
+
+	// Return only requests about the key with this ID. Requires feature level 16.
+	KeyID string `json:"keyId,omitzero"`
 }
 
 func (m ListApprovalsRequest) Format(f fmt.State, _ rune) {
@@ -9717,7 +9758,7 @@ func (m ListApprovalsRequest) LogValue() slog.Value {
 }
 
 type ListApprovalsAnswer struct {
-	// One page of approval requests, oldest first.
+	// One page of approval requests.
 	Approvals []*Approval `json:"approvals,omitempty"`
 
 	// The `cursor` for the next page. Empty on the last page.
@@ -10088,7 +10129,7 @@ type ListAuditRequest struct {
 	// Return only records of calls whose JWT had this `sub` claim.
 	Subject string `json:"subject,omitzero"`
 
-	// Return only records with this `request_id` or `correlation_id`.
+	// Return only records with this `request_id` or `correlation_id`, or about the approval request with this ID.
 	Request string `json:"request,omitzero"`
 
 	// Return only records with this outcome.
@@ -11184,6 +11225,9 @@ type ManifestPolicy struct {
 
 	// For how long it permits them, in seconds.
 	GrantForS uint64 `json:"grantForS,omitzero"`
+
+	// Whether passkeys can sign approvals.
+	Passkeys *bool `json:"passkeys,omitzero"`
 }
 
 func (m ManifestPolicy) Format(f fmt.State, _ rune) {

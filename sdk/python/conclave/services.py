@@ -752,9 +752,9 @@ class Approvals(Service):
         """Returns the approval policy of the cluster, an instance or a key. The policy of an instance needs the action `GetInstance` instead, and any role can read the policy of the cluster."""
         return self._call("Approvals/GetApprovalPolicy", Effect.NONE, v1.GetApprovalPolicyRequest(scope=scope), v1.ApprovalPolicyAnswer)
 
-    def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False, security_keys: bool = False, replace: bool = False, unsigned: bool = False, groups: list[str] | None = None, grant_uses: int = 0, grant_for_s: int = 0, exclusive: bool | None = None) -> v1.ApprovalPolicyAnswer:
+    def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False, security_keys: bool = False, replace: bool = False, unsigned: bool = False, groups: list[str] | None = None, grant_uses: int = 0, grant_for_s: int = 0, exclusive: bool | None = None, passkeys: bool | None = None) -> v1.ApprovalPolicyAnswer:
         """Sets the policy of a scope, which keeps the settings that the request omits. An instance that has keys needs `existing_keys`, or the acceptance of `uncovered-keys`. A key's policy cannot be removed."""
-        return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys, security_keys=security_keys, replace=replace, unsigned=unsigned, groups=groups or [], grant_uses=grant_uses, grant_for_s=grant_for_s, exclusive=exclusive), v1.ApprovalPolicyAnswer)
+        return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys, security_keys=security_keys, replace=replace, unsigned=unsigned, groups=groups or [], grant_uses=grant_uses, grant_for_s=grant_for_s, exclusive=exclusive, passkeys=passkeys), v1.ApprovalPolicyAnswer)
 
     def remove_approval_policy(self, *, request_id: str = "", scope: str = "") -> v1.ApprovalPolicyAnswer:
         """Removes the approval policy of the cluster or an instance. A key's policy cannot be removed, so existing keys keep theirs."""
@@ -776,9 +776,9 @@ class Approvals(Service):
         """Lists the keys of a request that `RequestKeyChanges` opened, each with its result. Any other request has none. The caller must be able to see the request in `ListApprovals`."""
         return self._call("Approvals/ListApprovalKeys", Effect.NONE, v1.ListApprovalKeysRequest(id=id, limit=limit, cursor=cursor), v1.ListApprovalKeysAnswer)
 
-    def list_approvals(self, *, state: str = "", limit: int = 0, cursor: str = "") -> v1.ListApprovalsAnswer:
+    def list_approvals(self, *, state: str = "", limit: int = 0, cursor: str = "", newest_first: bool = False, waits_for_caller: bool = False, requested_by: str = "", instance: str = "", key_id: str = "") -> v1.ListApprovalsAnswer:
         """Lists the approval requests that the caller created or has a role for. Clients send it at any feature level."""
-        return self._call("Approvals/ListApprovals", Effect.NONE, v1.ListApprovalsRequest(state=state, limit=limit, cursor=cursor), v1.ListApprovalsAnswer)
+        return self._call("Approvals/ListApprovals", Effect.NONE, v1.ListApprovalsRequest(state=state, limit=limit, cursor=cursor, newest_first=newest_first, waits_for_caller=waits_for_caller, requested_by=requested_by, instance=instance, key_id=key_id), v1.ListApprovalsAnswer)
 
     def get_approval(self, *, id: str = "") -> v1.ApprovalAnswer:
         """Returns one approval request. The caller must be able to see it in `ListApprovals`. Clients send it at any feature level."""

@@ -266,7 +266,7 @@ class Credential:
     kind: str = ""
     """\"cert\", \"jwt\", \"jwt-pattern\", \"signing-key\", \"token\" or \"access-key\"."""
     id: str = ""
-    """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `TYPE:KEY` with a signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`."""
+    """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `TYPE:KEY` with a signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`. A passkey has `passkey:KEY:ORIGIN`."""
     expires_at: datetime.datetime | None = None
     """When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other certificates and JWTs carry their own expiry times."""
     last_used_at: datetime.datetime | None = None
@@ -392,7 +392,7 @@ class AddCredentialRequest:
     jwt_subject: str | None = None
     """`ISSUER:SUBJECT`: the name of a trusted issuer and the `sub` claim of its JWTs. A subject with a `*` is read like `jwt_subject_pattern`."""
     signing_key: builtins.bytes | None = dataclasses.field(default=None, repr=False)
-    """A public key for signing approvals: the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key for Ed25519 or P-256, which can be a security key. It cannot be used to authenticate."""
+    """A public key for signing approvals: the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key for Ed25519 or P-256, which can be a security key. The origin of a passkey follows as one more SSH string. It cannot be used to authenticate."""
     jwt_subject_pattern: str | None = None
     """`ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither another pattern nor a subject of another principal."""
     cert_sha256: builtins.bytes | None = dataclasses.field(default=None, repr=False)
@@ -5140,6 +5140,8 @@ class ApprovalPolicy:
     """For how many seconds after the last approval those signatures can be made."""
     exclusive: bool = False
     """Whether the policy of an instance is exclusive."""
+    passkeys: bool = False
+    """Whether a passkey can sign an approval. If so, `signed` is true too."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5253,6 +5255,8 @@ class SetApprovalPolicyRequest:
     """The seconds after the last approval in which those signatures must be made, at most 3600. Requires feature level 16."""
     exclusive: bool | None = None
     """For an instance: until the team accepts them, no cluster-wide role votes under this policy, and newer cluster-wide roles and credentials from outside use no key. Requires feature level 16."""
+    passkeys: bool | None = None
+    """Whether approvers can sign with passkeys in the console, which trusts the node that serves the page. True implies `signed`. Requires feature level 16."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5336,7 +5340,7 @@ class Approval:
     irreversible: str = ""
     """What the call would do that cannot be undone, in whole sentences. Empty if it has no such effect, or if the request is no longer open. Show it to approvers, and ask them to confirm."""
     credential_problem: str = ""
-    """Why the credential of this call can neither approve nor reject the request although `waits_for_caller` is true, for example because it is newer than the request. Empty if it can. Returned only by `GetApproval`."""
+    """Why the credential of this call can neither approve nor reject the request although `waits_for_caller` is true, for example because it is newer than the request. Empty if it can."""
     context: list[str] = dataclasses.field(default_factory=list)
     """Whom the call affects, in whole sentences: for example, the roles of a principal that gets a credential, or the members of a group that gets a role. Signatures do not cover it. Returned only by `GetApproval`, while the request is open, to a caller who can approve the request or list the role bindings of its target."""
     bulk: BulkProgress | None = None
@@ -5349,6 +5353,16 @@ class Approval:
     """For a manifest: its changes, most important first. Only `GetApproval` sets this."""
     names: dict[str, str] = dataclasses.field(default_factory=dict)
     """The names that those descriptions have for IDs, so that a client can describe the signed command by itself."""
+    effects: list[str] = dataclasses.field(default_factory=list)
+    """What the last approval would change, or why the call would fail, in whole sentences. Signatures do not cover it. Returned only by `GetApproval`, while the request is open."""
+    passkeys: bool = False
+    """Whether a passkey can sign this open request."""
+    closed_by: str = ""
+    """Name of the principal that rejected or withdrew the request."""
+    closing_reason: str = ""
+    """That principal's reason, from the metadata `x-conclave-reason`. Untrusted text."""
+    explanation: str = ""
+    """Why the request is void or has failed, in whole sentences."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5393,7 +5407,7 @@ class Statement:
 
 @dataclasses.dataclass(kw_only=True)
 class Signature:
-    """A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string \"conclave approval v1\", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`, covers the digest in lower-case hex and a line feed. A security key must report user presence."""
+    """A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string \"conclave approval v1\", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`, covers the digest in lower-case hex and a line feed. A security key must report user presence, and a passkey also user verification."""
 
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The approver's public key, as in `AddCredentialRequest`."""
@@ -5409,12 +5423,22 @@ class ListApprovalsRequest:
     """Page size, 1 to 1000. Default: 100."""
     cursor: str = ""
     """The `next_cursor` of the previous page. Empty for the first page."""
+    newest_first: bool = False
+    """Begin with the newest request instead of the oldest. Requires feature level 16."""
+    waits_for_caller: bool = False
+    """Return only requests that wait for the caller's approval, or for its signature as the requester. Requires feature level 16."""
+    requested_by: str = ""
+    """Return only requests of the principal with this name or ID. Requires feature level 16."""
+    instance: str = ""
+    """Return only requests in the instance with this name or ID. Requires feature level 16."""
+    key_id: str = ""
+    """Return only requests about the key with this ID. Requires feature level 16."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class ListApprovalsAnswer:
     approvals: list[Approval] = dataclasses.field(default_factory=list)
-    """One page of approval requests, oldest first."""
+    """One page of approval requests."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
@@ -5582,7 +5606,7 @@ class ListAuditRequest:
     subject: str = ""
     """Return only records of calls whose JWT had this `sub` claim."""
     request: str = ""
-    """Return only records with this `request_id` or `correlation_id`."""
+    """Return only records with this `request_id` or `correlation_id`, or about the approval request with this ID."""
     verdict: AuditVerdict = AuditVerdict.default()
     """Return only records with this outcome."""
     instance: str = ""
@@ -6211,6 +6235,8 @@ class ManifestPolicy:
     """The most signatures that one approval permits."""
     grant_for_s: int = 0
     """For how long it permits them, in seconds."""
+    passkeys: bool | None = None
+    """Whether passkeys can sign approvals."""
 
 
 @dataclasses.dataclass(kw_only=True)

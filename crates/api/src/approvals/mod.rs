@@ -6,8 +6,9 @@ pub mod parse;
 mod policies;
 
 use crate::handler_macro::handlers;
+use conclave_core::approvals::listing::{self, RequestFilter};
 use conclave_core::approvals::{ApprovalRecord, is_visible_to};
-use conclave_core::ids::{ApprovalId, PrincipalId};
+use conclave_core::ids::{ApprovalId, KeyId, PrincipalId};
 use conclave_core::machine::command::{Approve, Command, RejectApproval, WithdrawApproval};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
 use conclave_core::ports::replica::AppliedStateRecords;
@@ -23,7 +24,7 @@ use conclave_service::limits::LIST_PAGE_BYTES;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::validate;
+use conclave_service::request::{selector, validate};
 use std::sync::Arc;
 
 /// Implements the `Approvals` gRPC service. See `proto/conclave/v1/approvals.proto`.
@@ -35,48 +36,49 @@ pub struct ApprovalsService {
 conclave_proto::approvals_calls! { handlers Approvals for ApprovalsService, get_ref }
 
 impl ApprovalsService {
-    async fn list_approvals(
+    async fn list_approvals<'a>(
         &self,
         call: &CallContext,
-        request: &v1::ListApprovalsRequest,
+        request: &'a v1::ListApprovalsRequest,
     ) -> Result<v1::ListApprovalsAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
-        let mut after = validate::cursor(&request.cursor)?.map(ApprovalId);
+        let after = validate::cursor(&request.cursor)?.map(ApprovalId);
         let wanted = parse::approval_state(&request.state)?;
         let point = self.ctx.fresh(call).await?;
         let who = point.authenticate(call)?;
-        let caller = who.caller().principal();
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let (mut approvals, mut bytes) = (Vec::new(), 0);
 
-        // Front ends often look for open requests, which must not cost a pass over all closed ones.
-        let recent = matches!(wanted, Some("open" | "granted")).then(|| state.recent_approvals());
-        loop {
-            let page = match &recent {
-                Some(ids) => {
-                    let rest = &ids[ids.partition_point(|id| Some(*id) <= after)..];
-                    rest.iter().filter_map(|id| state.approval(*id)).take(limit).collect()
-                }
-                None => state.approvals(after, limit),
-            };
-            let Some(last) = page.last() else { break };
-            after = Some(last.id);
-            for record in &page {
-                let now = record.state_at(&state, point.now.approvals_ms()).name();
-                if wanted.is_none_or(|wanted| wanted == now)
-                    && is_visible_to(&state, &who, record, point.now.rights_ms())
-                {
-                    let mut approval = render::approval(&state, &point, record, caller);
-                    // A page of manifests would not fit into a response.
-                    approval.statement.take_if(|_| record.manifest().is_some());
-                    bytes += prost::Message::encoded_len(&approval);
-                    approvals.push(approval);
-                    if approvals.len() == limit || bytes >= LIST_PAGE_BYTES {
-                        let next_cursor = record.id.to_string();
-                        return Ok(v1::ListApprovalsAnswer { approvals, next_cursor });
-                    }
-                }
+        let given = |text: &'a String| Some(text.as_str()).filter(|text| !text.is_empty());
+        let requester = given(&request.requested_by).map(validate::principal).transpose()?;
+        let instance =
+            given(&request.instance).map(|it| selector::instance("instance", it)).transpose()?;
+        let key = given(&request.key_id).map(|id| id.parse().map(KeyId)).transpose();
+        let filter = RequestFilter {
+            state: wanted,
+            waits_for_caller: request.waits_for_caller,
+            requested_by: requester.map(|it| point.principal(call, &state, &it)).transpose()?,
+            instance: instance.map(|it| point.within_named(call, Some(&it))).transpose()?,
+            key: key.map_err(|_| ApiError::field("key_id", "expected a UUID"))?,
+            newest_first: request.newest_first,
+            after,
+        };
+
+        let (mut approvals, mut bytes) = (Vec::new(), 0);
+        for record in listing::list(&state, &point.view, &who, point.now, filter) {
+            let mut approval = render::approval(&state, &point, &record, who.caller().principal());
+            approval.credential_problem =
+                render::credential_problem(&state, &point, &record, &who, &approval);
+            // A page of manifests would not fit into a response.
+            approval.statement.take_if(|_| record.manifest().is_some());
+
+            bytes += prost::Message::encoded_len(&approval);
+            approvals.push(approval);
+            if approvals.len() == limit || bytes >= LIST_PAGE_BYTES {
+                return Ok(v1::ListApprovalsAnswer {
+                    approvals,
+                    next_cursor: record.id.to_string(),
+                });
             }
         }
         Ok(v1::ListApprovalsAnswer { approvals, next_cursor: String::new() })

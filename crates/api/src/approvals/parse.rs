@@ -74,9 +74,19 @@ pub fn approval_policy(
     if given.unsigned && (given.signed || given.security_keys) {
         return Err(ApiError::field("unsigned", "contradicts signed and security_keys"));
     }
+    let adds_passkeys = given.passkeys == Some(true);
+    if adds_passkeys && (given.unsigned || given.security_keys) {
+        return Err(ApiError::field("passkeys", "contradicts unsigned and security_keys"));
+    }
     let wanted = SigningRule::from_flags(given.signed || starts_dual_control, given.security_keys);
-    policy.signing =
-        if given.unsigned { SigningRule::Optional } else { policy.signing.max(wanted) };
+    policy.signing = match given.unsigned {
+        true => SigningRule::Optional,
+        false if adds_passkeys => SigningRule::KeyOrPasskey,
+        false => {
+            let keeps_passkeys = given.passkeys.is_none() && policy.signing.allows_passkeys();
+            policy.signing.max(wanted).with_passkeys(keeps_passkeys)
+        }
+    };
     if given.grant_uses != 0 || given.grant_for_s != 0 {
         policy.sign_grant = Some(sign_grant(given, &policy)?);
     }
@@ -138,7 +148,10 @@ pub fn signature(given: Option<&v1::Signature>) -> Result<Option<ApproverSignatu
                 "signature.signature",
                 "use a key that was created without no-touch-required".to_owned(),
             ),
-            SignatureError::Damaged | SignatureError::Namespace | SignatureError::WebAuthn => (
+            SignatureError::NoUserVerification => {
+                ("signature.signature", "set a PIN or a screen lock on the device".to_owned())
+            }
+            SignatureError::Damaged | SignatureError::Namespace => (
                 "signature.signature",
                 format!("sign the request's digest: ssh-keygen -Y sign -n {SSH_NAMESPACE}"),
             ),

@@ -182,15 +182,10 @@ impl ApprovalsService {
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let scope = changed.ok_or_else(unexpected_effect)?;
         let (state, point) = (State(&*snapshot), self.ctx.local());
-        let found = stored(&state, scope);
-        let uncovered_keys = match (scope, &found) {
-            (Scope::Instance(id), Some(policy)) => Some(state.keys_not_covered(id, policy)),
-            _ => None,
-        };
         Ok(v1::ApprovalPolicyAnswer {
             log_index: done.index,
             replayed: done.replayed,
-            uncovered_keys,
+            uncovered_keys: uncovered_keys(&state, scope),
             ..answer(call, &point, &state, scope)
         })
     }
@@ -216,8 +211,18 @@ fn answer(
         }),
         has_objects,
         warning: warnings.join("\n"),
+        uncovered_keys: call
+            .options()
+            .counts_uncovered_keys
+            .then(|| uncovered_keys(state, scope))
+            .flatten(),
         ..Default::default()
     }
+}
+
+fn uncovered_keys(state: &State<'_>, scope: Scope) -> Option<u64> {
+    let Scope::Instance(id) = scope else { return None };
+    Some(state.keys_not_covered(id, &stored(state, scope)?))
 }
 
 fn stored(state: &State<'_>, scope: Scope) -> Option<ApprovalPolicy> {

@@ -383,6 +383,7 @@ fn policy(scope: String, policy: &ApprovalPolicy) -> v1::ManifestPolicy {
         life_s: policy.life_ms / 1_000,
         signed: Some(policy.signing.is_required()),
         security_keys: Some(policy.signing.needs_security_key()),
+        passkeys: Some(policy.signing.allows_passkeys()),
         groups: policy.groups().cloned().collect(),
         exclusive: None,
         existing_keys: None,

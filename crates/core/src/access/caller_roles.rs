@@ -3,6 +3,7 @@
 use super::roles::Role;
 use super::{Authenticated, HeldRoles, Resource};
 use crate::approvals::removal::authority;
+use crate::approvals::signing::SigningKey;
 use crate::ids::{InstanceId, KeyId, RingId};
 use crate::state::State;
 use crate::state::view::StateView;
@@ -23,6 +24,8 @@ pub struct CallerRoles {
     pub groups: BTreeSet<String>,
     /// The issuers whose JWTs the caller can log in with.
     pub issuers: BTreeSet<String>,
+    /// The caller's passkeys.
+    pub passkeys: Vec<SigningKey>,
     /// The instances to which a binding applies wholly or in part, by name.
     pub instances: BTreeMap<String, InstanceOfCaller>,
 }
@@ -36,6 +39,8 @@ pub struct InstanceOfCaller {
     pub refuses_address: bool,
     /// The key rings on which, or on a key of which, a role is bound, by name.
     pub rings: BTreeMap<String, RingId>,
+    /// The name of the key ring that gets the caller's new keys instead of the default ring.
+    pub home_ring: Option<String>,
     /// The keys on which a role is bound, each with its key ring.
     pub keys: BTreeMap<KeyId, RingId>,
 }
@@ -62,6 +67,7 @@ impl CallerRoles {
                 places.entry(place.instance()).or_default().push(place);
             }
         }
+        let principal = state.principal(who.caller().principal());
         let mut instances = BTreeMap::new();
         for record in view.instances() {
             let within = places.get(&Some(record.id));
@@ -73,6 +79,9 @@ impl CallerRoles {
                 id: record.id,
                 refuses_address: rule.is_some(),
                 rings: BTreeMap::new(),
+                home_ring: (principal.as_ref())
+                    .and_then(|it| state.ring(record.id, it.home_ring(record.id)?))
+                    .map(|ring| ring.name),
                 keys: BTreeMap::new(),
             };
             for place in within.into_iter().flatten() {
@@ -85,18 +94,16 @@ impl CallerRoles {
             }
             instances.insert(record.name.clone(), instance);
         }
-        let mut issuers = BTreeSet::new();
-        if let Some(principal) = state.principal(who.caller().principal()) {
-            for credential in principal.credentials() {
-                issuers.extend(credential.issuer().map(str::to_owned));
-            }
-        }
+        let credentials: Vec<_> = principal.iter().flat_map(|it| it.credentials()).collect();
+        let issuers = credentials.iter().filter_map(|it| it.issuer().map(str::to_owned)).collect();
+        let keys = credentials.iter().filter_map(|it| it.signing_key());
         Self {
             held,
             is_suspended: who.is_suspended(),
             approver_role: authority::approver_role(state, who, now_ms),
             groups: who.groups().clone(),
             issuers,
+            passkeys: keys.filter(|key| key.is_passkey()).cloned().collect(),
             instances,
         }
     }

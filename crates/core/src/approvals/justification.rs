@@ -1,5 +1,6 @@
-//! The requester's justification for an approval request.
+//! The reasons for which an approval request was made and closed.
 
+use super::evidence::facts;
 use super::request_record::ApprovalRecord;
 use crate::feature_levels;
 use crate::ids::ApprovalId;
@@ -17,4 +18,10 @@ pub(crate) fn record(step: &mut ApplyContext, id: ApprovalId, reason: &str) {
     if let Some(request) = request.filter(|it| it.reason.is_none() && it.approvals.is_empty()) {
         step.state.put_approval(&ApprovalRecord { reason: Some(reason.to_owned()), ..request });
     }
+}
+
+/// Returns a request with the reason of the principal who rejects or withdraws it.
+pub(crate) fn closing(step: &ApplyContext, request: ApprovalRecord) -> ApprovalRecord {
+    let closing_reason = step.reason.filter(|_| step.has_safe_defaults()).map(facts::bounded);
+    ApprovalRecord { closing_reason, ..request }
 }

@@ -45,6 +45,7 @@ mod headcount;
 pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;
 pub(crate) mod key_setup;
+pub mod listing;
 pub mod lockout;
 pub mod manifest;
 pub(crate) mod new_request;

@@ -93,6 +93,7 @@ pub(crate) fn ask(
         unmade: unmade(guarded.stake),
         bulk: None,
         reason: None,
+        closing_reason: None,
         implied: Some(guarded.implied.to_vec()).filter(|implied| !implied.is_empty()),
         takes_two: guarded.takes_two.then_some(true),
     };

@@ -249,7 +249,8 @@ impl ApprovalPolicy {
 
     /// Returns the feature level that the settings need.
     pub(crate) fn since(&self) -> u32 {
-        let is_extended = self.groups.is_some() || self.sign_grant.is_some();
+        let is_extended =
+            self.groups.is_some() || self.sign_grant.is_some() || self.signing.allows_passkeys();
         if is_extended { crate::feature_levels::SAFE_DEFAULTS } else { self.role.since() }
     }
 

@@ -23,12 +23,13 @@ pub fn format(policy: Option<&ApprovalPolicy>) -> String {
     let quorum = quorum.get();
     let signed = signing.is_required();
     let keys = if signing.needs_security_key() { " security_keys=true" } else { "" };
+    let passkeys = if signing.allows_passkeys() { " passkeys=true" } else { "" };
     let groups =
         groups.as_ref().map_or_else(String::new, |it| format!(" groups={}", join_list(it)));
     let grant = sign_grant
         .map_or_else(String::new, |it| format!(" grant_uses={} grant_ms={}", it.uses, it.life_ms));
     format!(
-        "{covered} quorum={quorum} role={role} life_ms={life_ms} signed={signed}{keys}{groups}{grant}"
+        "{covered} quorum={quorum} role={role} life_ms={life_ms} signed={signed}{keys}{passkeys}{groups}{grant}"
     )
 }
 
@@ -48,6 +49,7 @@ pub fn parse(text: &str) -> Option<Option<ApprovalPolicy>> {
         }
     };
     let security_keys = setting("security_keys").unwrap_or("false").parse().ok()?;
+    let passkeys = setting("passkeys").unwrap_or("false").parse().ok()?;
     let sign_grant = match setting("grant_uses").zip(setting("grant_ms")) {
         Some((uses, ms)) => Some(SignGrant { uses: uses.parse().ok()?, life_ms: ms.parse().ok()? }),
         None => None,
@@ -58,7 +60,8 @@ pub fn parse(text: &str) -> Option<Option<ApprovalPolicy>> {
         quorum: ApprovalQuorum::new(setting("quorum")?.parse().ok()?)?,
         role: setting("role")?.parse().ok()?,
         life_ms: setting("life_ms")?.parse().ok()?,
-        signing: SigningRule::from_flags(setting("signed")?.parse().ok()?, security_keys),
+        signing: SigningRule::from_flags(setting("signed")?.parse().ok()?, security_keys)
+            .with_passkeys(passkeys),
         set_at: None,
         groups: setting("groups").map(|names| names.split(',').map(str::to_owned).collect()),
     }))

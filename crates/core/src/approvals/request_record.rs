@@ -119,6 +119,9 @@ pub struct ApprovalRecord {
     /// Set while a [proposed manifest](super::manifest) has parts that none of its approvers could make: their actions.
     #[n(31)]
     pub unmade: Option<BTreeSet<Action>>,
+    /// The reason of the principal who has rejected or withdrawn the request.
+    #[n(32)]
+    pub closing_reason: Option<String>,
 }
 
 /// What remains of a grant for several signatures.

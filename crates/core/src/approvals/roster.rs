@@ -80,7 +80,7 @@ impl<'a> ApproverRoster<'a> {
         let mut found = BTreeSet::new();
         for (id, binding) in near.flat_map(|(_, bindings)| bindings) {
             let Some(who) = self.principals.get(id) else { continue };
-            let keys = ways_to_sign(self.state, who, SigningRule::AnyKey);
+            let keys = ways_to_sign(self.state, who, SigningRule::KeyOrPasskey);
             for need in needs.iter().filter(|need| need.policy.counts(binding.grant.role)) {
                 let credentials = [self.logins(who, need), keys.clone()].concat().concat();
                 let accepted = AcceptedEntitlements::by(self.state, need, *id);

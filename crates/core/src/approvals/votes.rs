@@ -2,7 +2,7 @@
 
 use super::ballot::{Ballot, Validity, issuer_changed};
 use super::request_record::ApprovalRecord;
-use super::signing::{ApproverSignature, SigningKey};
+use super::signing::{ApproverSignature, SigningKey, SigningRule};
 use crate::access::Authenticated;
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::model::PrincipalRecord;
@@ -138,6 +138,15 @@ fn keys_or_none(who: &PrincipalRecord) -> impl Iterator<Item = Option<&SigningKe
     [None].into_iter().chain(who.signing_keys().map(Some))
 }
 
+impl ApprovalRecord {
+    /// Whether the request needs signatures, and each policy that needs them allows passkeys. Otherwise a passkey would waste
+    /// its owner's only vote.
+    pub fn allows_passkeys(&self, state: &State<'_>) -> bool {
+        let rules = self.needs(state).into_iter().map(|need| need.policy.signing);
+        rules.max().is_some_and(SigningRule::allows_passkeys)
+    }
+}
+
 impl Ballot<'_> {
     fn has_agreed(self) -> bool {
         self.request.approvals.iter().any(|approval| approval.principal == self.who.id)
@@ -171,6 +180,9 @@ impl Ballot<'_> {
         match self.key {
             None if is_signed => Err(Refusal::Unsigned),
             Some(key) if !self.signs_with(key) || !is_genuine => Err(Refusal::SignatureInvalid),
+            Some(key) if key.is_passkey() && !self.request.allows_passkeys(self.state) => {
+                Err(Refusal::PasskeyNotAllowed)
+            }
             Some(key) if !key.is_security_key() && self.needs_security_key() => {
                 Err(Refusal::SecurityKeyRequired)
             }

@@ -118,9 +118,11 @@ pub(super) fn execute_unrecorded(
     caller: &Caller,
     command: &Command,
     accepted: Consequences,
+    has_reason: bool,
 ) -> Result<Effect, Refusal> {
     in_dry_run(records, index, time, caller.principal(), &|step| {
         step.accepted = accepted;
+        step.reason = has_reason.then_some("");
         command.check_level(step.machine.feature_level())?;
         let who = access::authenticate(&step.read(), caller, step.time.rights_ms())?;
         execute(step, &who, command)

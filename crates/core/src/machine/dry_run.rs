@@ -44,7 +44,8 @@ impl DryRun {
 
         let mut records = DryRunOverlay { under: state, changed };
         let index = state.applied_index() + 1;
-        let result = execute_unrecorded(&mut records, index, time, caller, command, accepted);
+        let result =
+            execute_unrecorded(&mut records, index, time, caller, command, accepted, false);
         *progress = Progress { changed: records.changed, time: Some(time) };
         result
     }

@@ -36,3 +36,4 @@ pub(crate) mod commands;
 // Layer: apply
 pub mod apply;
 pub mod dry_run;
+pub mod rehearsal;

@@ -1,6 +1,7 @@
 //! All that a front end can ask of a node beyond the public API.
 
 use super::follow_up::FollowUp;
+use super::preview::Confirmation;
 use crate::access::caller_roles::CallerRolesSlot;
 use crate::access::lookup_purpose::LookupPurpose;
 use crate::keys::material_expiry::ImportTerms;
@@ -32,6 +33,10 @@ pub struct FrontEndOptions {
     /// Whether the protocol's associated data is no encoding of pairs. It then meets no condition, even if it is valid JSON.
     pub has_opaque_associated_data: bool,
 
+    /// Receives the preview of the call's change. The call fails, and leaves no record, unless it lets the change go ahead.
+    pub confirmation: Option<Confirmation>,
+    /// Whether `GetApprovalPolicy` counts the keys that an instance's policy does not cover, which reads all their policies.
+    pub counts_uncovered_keys: bool,
     /// Receives the caller's roles from `ListPermissions`.
     pub roles_slot: Option<CallerRolesSlot>,
     /// Receives the report of an object's first export from `ExportObject`.

@@ -8,6 +8,7 @@ pub mod manual_clock;
 pub mod platform;
 
 // Layer: rules
+pub mod preview;
 pub mod replica;
 
 // Layer: apply

@@ -39,6 +39,12 @@ pub struct Appointee {
 }
 
 impl Appointment {
+    /// The feature level from which nodes can read all its signing keys.
+    pub(crate) fn since(&self) -> u32 {
+        let keys = self.appointees.iter().filter_map(|it| it.signing_key.as_ref());
+        keys.map(SigningKey::since).max().unwrap_or(1)
+    }
+
     /// Returns the recovery's ID, a hash of everything that the custodians agree to.
     pub fn id(&self) -> CeremonyId {
         let Self { appointees, replaces, instance, as_administrators } = self;

@@ -132,7 +132,7 @@ fn indexed(key: &KeyRecord) -> Option<(Vec<u8>, &ApprovalPolicy)> {
     let uses = Action::ALL.into_iter().filter(|it| it.is_use()).zip(USE_BITS);
     let uses = uses.fold(0, |bits, (action, bit)| bits | u8::from(policy.covers(action)) << bit);
     // The flag keeps a class without groups from being the start of one with groups.
-    let signing = policy.signing as u8 | u8::from(policy.groups.is_some()) << 7;
+    let signing = policy.signing.number() | u8::from(policy.groups.is_some()) << 7;
     let mut class = vec![policy.role as u8, policy.quorum.get(), signing, uses];
     if let Some(groups) = &policy.groups {
         let mut form = CanonicalHasher::new("conclave policy groups v1");

@@ -13,16 +13,6 @@ use std::ops::Bound;
 use uuid::Uuid;
 
 impl State<'_> {
-    /// Returns the IDs of the requests that are not archived, oldest first. They include all open and granted requests.
-    pub fn recent_approvals(&self) -> Vec<ApprovalId> {
-        let entries =
-            self.0.range(Table::ApprovalsOf, Bound::Unbounded, Bound::Unbounded, usize::MAX);
-
-        let mut ids: Vec<_> = entries.iter().filter_map(|(key, _)| approval_id(key)).collect();
-        ids.sort_unstable();
-        ids
-    }
-
     fn archived_weight(&self, requester: PrincipalId) -> u64 {
         self.read(Table::ArchivedApprovals, requester.bytes()).unwrap_or_default()
     }

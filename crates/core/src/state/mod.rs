@@ -21,6 +21,7 @@ pub(crate) mod key_users;
 mod manifests;
 pub mod objects;
 pub(crate) mod overlay;
+pub(crate) mod request_index;
 pub(crate) mod requests;
 mod table_keys;
 mod usage_and_notifications;

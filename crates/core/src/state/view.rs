@@ -3,6 +3,7 @@
 
 use super::digest::TouchedRecordKey;
 use super::record_store::{RecordsRead, Table};
+use super::request_index::RequestIndex;
 use super::table_keys::pair_key;
 use crate::access::grant::{Scope, Subject};
 use crate::access::issuers::IssuerRecord;
@@ -39,6 +40,7 @@ pub struct StateView {
     members: Arc<MembersRecord>,
     access: Arc<AccessIndex>,
     instances: Arc<InstanceIndex>,
+    requests: RequestIndex,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,6 +75,7 @@ impl StateView {
             members: Arc::new(state.members()),
             access: Arc::new(AccessIndex::load(&state)),
             instances: Arc::new(InstanceIndex::load(&state)),
+            requests: RequestIndex::load(&state),
         }
     }
 
@@ -103,6 +106,7 @@ impl StateView {
                 | Table::Issuers
                 | Table::Accepted
                 | Table::Bindings => Arc::make_mut(&mut next.access).follow(&state, *table, key),
+                Table::Approvals => next.requests.follow(&state, key),
                 Table::Instances | Table::InstanceNames => {
                     Arc::make_mut(&mut next.instances).follow(&state, *table, key);
                 }
@@ -120,6 +124,10 @@ impl StateView {
     /// The time of the newest entry in the view.
     pub fn time(&self) -> EntryTime {
         self.time
+    }
+
+    pub(crate) fn requests(&self) -> &RequestIndex {
+        &self.requests
     }
 
     /// The feature level of the cluster.
@@ -148,6 +156,7 @@ impl StateView {
             instances,
             access,
             members: _,
+            requests: _,
             index: _,
             time: _,
         } = self;

@@ -229,8 +229,8 @@ settings! {
         /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it
         /// on `local.listen`, without TLS.
         pub enabled: bool = false => Flag by Reload,
-        /// The console's URL, for links in email. If unset and the console is enabled, it is `/console` at
-        /// `api.advertise`.
+        /// The console's URL, for links in email and for passkeys, which need the same one on all nodes. If unset, email
+        /// links to `/console` at `api.advertise`.
         pub url: Option<String> = None => Url("https://kms.example.org/console") by Reload,
         /// The name of the issuer (see `conclave issuer add`) through which users can sign in to the console. The
         /// issuer's audience is the console's client ID.

@@ -49,6 +49,7 @@ pub async fn set(
         preset: preset.to_owned(),
         signed,
         unsigned: !signed,
+        passkeys: Some(signed),
         ..Default::default()
     };
     admin.set_approval_policy(request).await?;

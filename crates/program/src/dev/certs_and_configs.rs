@@ -182,7 +182,7 @@ fn configuration(
         // A vote must not reach the helper, and so the device, of a node that is installed on this machine.
         section("auto_unseal", vec![("helper_socket", path(&folder.data(id).join("absent.sock")))]),
         section("erasure", vec![("every_s", 5.into())]),
-        section("console", vec![("enabled", true.into())]),
+        section("console", vec![("enabled", true.into()), ("url", layout.console_url().into())]),
         // All nodes share one wall clock, so there is no need to wait for their clocks to agree.
         section("raft", vec![("settle_s", 0.into())]),
         section("log", vec![("format", "json".into()), ("level", "info".into())]),

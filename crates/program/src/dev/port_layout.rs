@@ -80,6 +80,12 @@ impl DevNodePorts {
 }
 
 impl DevPortLayout {
+    /// The console of the last node, because users first try stopping node 1. Passkeys do not work at an IP address.
+    pub fn console_url(&self) -> String {
+        let local = self.nodes.last().map(DevNodePorts::local).unwrap_or_default();
+        format!("http://localhost:{}/console", local.rsplit(':').next().unwrap_or_default())
+    }
+
     /// Returns the layout recorded in the folder, or a new one, after checking that all of its ports are free.
     ///
     /// # Errors

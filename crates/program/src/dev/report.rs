@@ -184,8 +184,8 @@ pub fn screen(
     }
     let _ = write!(
         text,
-        "\nConsole: http://{}/console\n  sign in with the token in {}\n",
-        layout.nodes[0].local(),
+        "\nConsole: {}\n  sign in with the token in {}\n",
+        layout.console_url(),
         folder.token().display(),
     );
     text.push_str(&principal_table(folder));

@@ -2008,7 +2008,7 @@ type Request = crate::v1::SetApprovalPolicyRequest;
 type Answer = crate::v1::ApprovalPolicyAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/SetApprovalPolicy";
 const EFFECT: Effect = Effect::Change;
-const LEVELS: &'static [RequiredLevel] = &[(&[], 15), (&[11], 16), (&[12], 16), (&[13], 16), (&[14], 16), (&[15], 16), (&[16], 16)];
+const LEVELS: &'static [RequiredLevel] = &[(&[], 15), (&[11], 16), (&[12], 16), (&[13], 16), (&[14], 16), (&[15], 16), (&[16], 16), (&[17], 16)];
 }
 /// `conclave.v1.Approvals/RemoveApprovalPolicy`.
 #[derive(Clone, Copy, Debug)]
@@ -2068,7 +2068,7 @@ type Request = crate::v1::ListApprovalsRequest;
 type Answer = crate::v1::ListApprovalsAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/ListApprovals";
 const EFFECT: Effect = Effect::None;
-const LEVELS: &'static [RequiredLevel] = &[];
+const LEVELS: &'static [RequiredLevel] = &[(&[4], 16), (&[5], 16), (&[6], 16), (&[7], 16), (&[8], 16)];
 }
 /// `conclave.v1.Approvals/GetApproval`.
 #[derive(Clone, Copy, Debug)]

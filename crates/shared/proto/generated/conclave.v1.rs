@@ -79,7 +79,7 @@ pub struct Credential {
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     /// A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `TYPE:KEY` with a
-    /// signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`.
+    /// signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`. A passkey has `passkey:KEY:ORIGIN`.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
     /// When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other
@@ -266,7 +266,8 @@ pub mod add_credential_request {
         #[prost(string, tag = "4")]
         JwtSubject(::prost::alloc::string::String),
         /// A public key for signing approvals: the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key
-        /// for Ed25519 or P-256, which can be a security key. It cannot be used to authenticate.
+        /// for Ed25519 or P-256, which can be a security key. The origin of a passkey follows as one more SSH string.
+        /// It cannot be used to authenticate.
         #[prost(bytes, tag = "5")]
         SigningKey(::prost::alloc::vec::Vec<u8>),
         /// `ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither
@@ -21876,6 +21877,9 @@ pub struct ApprovalPolicy {
     /// Whether the policy of an instance is exclusive.
     #[prost(bool, tag = "14")]
     pub exclusive: bool,
+    /// Whether a passkey can sign an approval. If so, `signed` is true too.
+    #[prost(bool, tag = "15")]
+    pub passkeys: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApprovalPoliciesRequest {}
@@ -22018,6 +22022,10 @@ pub struct SetApprovalPolicyRequest {
     /// and credentials from outside use no key. Requires feature level 16.
     #[prost(bool, optional, tag = "16")]
     pub exclusive: ::core::option::Option<bool>,
+    /// Whether approvers can sign with passkeys in the console, which trusts the node that serves the page. True implies
+    /// `signed`. Requires feature level 16.
+    #[prost(bool, optional, tag = "17")]
+    pub passkeys: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveApprovalPolicyRequest {
@@ -22138,7 +22146,7 @@ pub struct Approval {
     #[prost(string, tag = "25")]
     pub irreversible: ::prost::alloc::string::String,
     /// Why the credential of this call can neither approve nor reject the request although `waits_for_caller` is true, for
-    /// example because it is newer than the request. Empty if it can. Returned only by `GetApproval`.
+    /// example because it is newer than the request. Empty if it can.
     #[prost(string, tag = "26")]
     pub credential_problem: ::prost::alloc::string::String,
     /// Whom the call affects, in whole sentences: for example, the roles of a principal that gets a credential, or the members
@@ -22165,6 +22173,22 @@ pub struct Approval {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// What the last approval would change, or why the call would fail, in whole sentences. Signatures do not cover it.
+    /// Returned only by `GetApproval`, while the request is open.
+    #[prost(string, repeated, tag = "36")]
+    pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether a passkey can sign this open request.
+    #[prost(bool, tag = "37")]
+    pub passkeys: bool,
+    /// Name of the principal that rejected or withdrew the request.
+    #[prost(string, tag = "38")]
+    pub closed_by: ::prost::alloc::string::String,
+    /// That principal's reason, from the metadata `x-conclave-reason`. Untrusted text.
+    #[prost(string, tag = "39")]
+    pub closing_reason: ::prost::alloc::string::String,
+    /// Why the request is void or has failed, in whole sentences.
+    #[prost(string, tag = "40")]
+    pub explanation: ::prost::alloc::string::String,
 }
 /// What an approver needs to know about the key of a request.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -22216,7 +22240,8 @@ pub struct Statement {
 }
 /// A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string "conclave approval
 /// v1", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`,
-/// covers the digest in lower-case hex and a line feed. A security key must report user presence.
+/// covers the digest in lower-case hex and a line feed. A security key must report user presence, and a passkey also user
+/// verification.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
 pub struct Signature {
@@ -22238,10 +22263,26 @@ pub struct ListApprovalsRequest {
     /// The `next_cursor` of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub cursor: ::prost::alloc::string::String,
+    /// Begin with the newest request instead of the oldest. Requires feature level 16.
+    #[prost(bool, tag = "4")]
+    pub newest_first: bool,
+    /// Return only requests that wait for the caller's approval, or for its signature as the requester. Requires feature
+    /// level 16.
+    #[prost(bool, tag = "5")]
+    pub waits_for_caller: bool,
+    /// Return only requests of the principal with this name or ID. Requires feature level 16.
+    #[prost(string, tag = "6")]
+    pub requested_by: ::prost::alloc::string::String,
+    /// Return only requests in the instance with this name or ID. Requires feature level 16.
+    #[prost(string, tag = "7")]
+    pub instance: ::prost::alloc::string::String,
+    /// Return only requests about the key with this ID. Requires feature level 16.
+    #[prost(string, tag = "8")]
+    pub key_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListApprovalsAnswer {
-    /// One page of approval requests, oldest first.
+    /// One page of approval requests.
     #[prost(message, repeated, tag = "1")]
     pub approvals: ::prost::alloc::vec::Vec<Approval>,
     /// The `cursor` for the next page. Empty on the last page.
@@ -23795,7 +23836,7 @@ pub struct ListAuditRequest {
     /// Return only records of calls whose JWT had this `sub` claim.
     #[prost(string, tag = "9")]
     pub subject: ::prost::alloc::string::String,
-    /// Return only records with this `request_id` or `correlation_id`.
+    /// Return only records with this `request_id` or `correlation_id`, or about the approval request with this ID.
     #[prost(string, tag = "10")]
     pub request: ::prost::alloc::string::String,
     /// Return only records with this outcome.
@@ -25817,6 +25858,9 @@ pub struct ManifestPolicy {
     /// For how long it permits them, in seconds.
     #[prost(uint64, tag = "13")]
     pub grant_for_s: u64,
+    /// Whether passkeys can sign approvals.
+    #[prost(bool, optional, tag = "14")]
+    pub passkeys: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ManifestSubscription {

@@ -78,6 +78,7 @@ fn in_force(policy: ApprovalPolicy) -> PolicyState {
         role: policy.role.to_string(),
         signed: policy.signing.is_required(),
         security_keys: policy.signing.needs_security_key(),
+        passkeys: policy.signing.allows_passkeys(),
         groups: policy.groups.into_iter().flatten().collect(),
         request_life_s: policy.life_ms / 1_000,
     }

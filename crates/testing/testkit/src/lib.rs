@@ -13,6 +13,7 @@ mod fatal;
 pub mod generated_pages;
 #[cfg(feature = "node")]
 pub mod grpc;
+pub mod passkey;
 pub mod scale;
 mod seeded_rng;
 pub mod signing;

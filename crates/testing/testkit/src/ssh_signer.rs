@@ -59,7 +59,7 @@ impl SshSigner {
     }
 }
 
-fn string(value: impl AsRef<[u8]>) -> Vec<u8> {
+pub(crate) fn string(value: impl AsRef<[u8]>) -> Vec<u8> {
     let bytes = value.as_ref();
     [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat()
 }

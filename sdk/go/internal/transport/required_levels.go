@@ -61,11 +61,11 @@ var levelsByMethod = map[string]fieldLevels{
 
 	"Approvals/GetApproval": {},
 
-	"Approvals/ListApprovals": {},
+	"Approvals/ListApprovals": {"newestFirst": 16, "waitsForCaller": 16, "requestedBy": 16, "instance": 16, "keyId": 16},
 
 	"Approvals/RejectApproval": {},
 
-	"Approvals/SetApprovalPolicy": {"": 15, "replace": 16, "unsigned": 16, "groups": 16, "grantUses": 16, "grantForS": 16, "exclusive": 16},
+	"Approvals/SetApprovalPolicy": {"": 15, "replace": 16, "unsigned": 16, "groups": 16, "grantUses": 16, "grantForS": 16, "exclusive": 16, "passkeys": 16},
 
 	"Approvals/WithdrawApproval": {},
 

@@ -135,7 +135,7 @@ impl Planner<'_> {
         let parse = |given| parse_credentials::credential(Some(&given), &self.node.ctx.config);
         let signing_keys = items(&entry.signing_keys).iter().map(|line| {
             let key =
-                SigningKey::from_openssh_base64(line.split_whitespace().nth(1).unwrap_or_default());
+                SigningKey::from_openssh_base64(line.trim().split_once(' ').unwrap_or_default().1);
             let key = key.map_err(|error| ApiError::field("signing_keys", error))?;
             // One key pair can have several forms.
             let own = owner

@@ -90,8 +90,15 @@ fn wanted(
     };
 
     let policy = approval_policy(&given, present)?;
-    let signed = entry.signed.unwrap_or(policy.signing.is_required());
-    let security_keys =
-        entry.security_keys.unwrap_or(signed && policy.signing.needs_security_key());
-    Ok(ApprovalPolicy { signing: SigningRule::from_flags(signed, security_keys), ..policy })
+    let adds_passkeys = entry.passkeys == Some(true);
+    let signed = entry.signed.unwrap_or(adds_passkeys || policy.signing.is_required());
+    let security_keys = (entry.security_keys)
+        .unwrap_or(signed && !adds_passkeys && policy.signing.needs_security_key());
+    if adds_passkeys && (security_keys || !signed) {
+        return Err(ApiError::field("passkeys", "needs signed approvals without security_keys"));
+    }
+
+    let passkeys = entry.passkeys.unwrap_or(policy.signing.allows_passkeys());
+    let signing = SigningRule::from_flags(signed, security_keys).with_passkeys(passkeys);
+    Ok(ApprovalPolicy { signing, ..policy })
 }

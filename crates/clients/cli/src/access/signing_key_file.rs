@@ -16,12 +16,6 @@ use crate::error::CliError;
 use crate::io::key_file::KeyFile;
 use crate::io::text_file;
 
-/// What precedes the 32 bytes of an Ed25519 key in a DER `SubjectPublicKeyInfo` (RFC 8410).
-const ED25519_SPKI: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
-/// What precedes the uncompressed point of a P-256 key (RFC 5480).
-const P256_SPKI: &[u8] =
-    b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
-
 const KEY: &str = "Ed25519 or P-256 key";
 const NEXT: &str = "pass the .pub file from `ssh-keygen -t ed25519`, or for a security key from `ssh-keygen -t ecdsa-sk`";
 
@@ -54,7 +48,7 @@ pub(crate) fn public_key(path: &Path) -> Result<SigningKey, CliError> {
         }
         (_, Err(error)) => return Err(file.invalid(&error)),
     };
-    of_spki(&spki).ok_or_else(|| unsupported(path))
+    SigningKey::from_spki(&spki).map_err(|_| unsupported(path))
 }
 
 /// Parses a text that is one public key: an OpenSSH line or PEM.
@@ -62,7 +56,7 @@ pub(crate) fn public_key_in_text(text: &str) -> Result<SigningKey, String> {
     let key = match (openssh_key(text), InputText::from(text).pem(&["PUBLIC KEY"], KEY).as_deref())
     {
         (Ok(Some(key)), Err(_)) => key.ok(),
-        (Ok(None), Ok([spki])) => of_spki(spki),
+        (Ok(None), Ok([spki])) => SigningKey::from_spki(spki).ok(),
         _ => None,
     };
 
@@ -92,7 +86,7 @@ pub(crate) fn key_of_handle(file: &[u8]) -> Option<SigningKey> {
     let (_kdf_options, rest) = split_string(rest)?;
     let (_key_count, rest) = rest.split_first_chunk::<4>()?;
     let (key, _) = split_string(rest)?;
-    SigningKey::from_ssh(key).ok().filter(SigningKey::is_security_key)
+    SigningKey::from_ssh(key, None).ok().filter(SigningKey::is_security_key)
 }
 
 pub(crate) fn unsupported(path: &Path) -> CliError {
@@ -138,13 +132,6 @@ fn keys_after<'a>(
     })
 }
 
-fn of_spki(spki: &[u8]) -> Option<SigningKey> {
-    match spki.strip_prefix(ED25519_SPKI) {
-        Some(key) => key.try_into().ok().map(SigningKey::ed25519),
-        None => SigningKey::p256(spki.strip_prefix(P256_SPKI)?).ok(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -159,7 +146,8 @@ mod tests {
     fn a_public_key_is_read_as_openssh_and_as_pem() {
         let (_, public) = generate_signing_key().unwrap();
         let key = SigningKey::ed25519(public);
-        let spki = data_encoding::BASE64.encode(&[ED25519_SPKI, &public].concat());
+        let spki = data_encoding::BASE64
+            .encode(&[b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00", &public[..]].concat());
         let pem = format!("-----BEGIN PUBLIC KEY-----\n{spki}\n-----END PUBLIC KEY-----\n");
 
         for text in [key.to_openssh(), pem] {

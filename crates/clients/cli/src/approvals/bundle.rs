@@ -92,8 +92,11 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
         }
         BundleError::UnknownCommand => damaged(),
     })?;
-    let VerifiedBundle { command, command_name, signers: Signers { names, with_security_keys } } =
-        verified;
+    let VerifiedBundle {
+        command,
+        command_name,
+        signers: Signers { names, with_security_keys, with_passkeys },
+    } = verified;
     let statement = &bundle.statement;
 
     let listed: String = bundle.keys.iter().map(|key| format!("key {key}\n")).collect();
@@ -102,6 +105,7 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
             ("command", command.clone()),
             ("signed by", names.join(", ")),
             ("security keys", with_security_keys.join(", ")),
+            ("passkeys", with_passkeys.join(", ")),
             ("result", signers::VALID.to_owned()),
             ("keyspace", statement.keyspace.to_string()),
             ("trust", signers::TRUST.to_owned()),
@@ -119,6 +123,7 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
         "checked": "command",
         "trust": signers::TRUST,
         "signed_with_security_keys": with_security_keys,
+        "signed_with_passkeys": with_passkeys,
     });
     Ok(CommandOutput::new(json, text))
 }

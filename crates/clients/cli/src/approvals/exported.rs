@@ -27,7 +27,7 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
         .map_err(ExportError::Io)
         .and_then(|file| ExportedApproval::find(BufReader::new(file), id))
         .map_err(|error| unusable(error, &path, id))?;
-    let Signers { names, with_security_keys } =
+    let Signers { names, with_security_keys, with_passkeys } =
         approval.verify(&signers::read_trusted(trust)?).map_err(|error| {
             signers::refusal(error, trust, Source::Export, if_too_few(&approval.record))
         })?;
@@ -48,6 +48,7 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
         ("keys", missing_list.unwrap_or_default().to_owned()),
         ("signed by", names.join(", ")),
         ("security keys", with_security_keys.join(", ")),
+        ("passkeys", with_passkeys.join(", ")),
         ("result", signers::VALID.to_owned()),
         ("keyspace", keyspace.clone().unwrap_or_default()),
         ("digest", digest.clone()),
@@ -63,6 +64,7 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
         "checked": if command.is_some() { "command" } else { "digest" },
         "trust": signers::TRUST,
         "signed_with_security_keys": with_security_keys,
+        "signed_with_passkeys": with_passkeys,
         "approval": id,
         "keyspace": keyspace,
         "command": command,

@@ -82,7 +82,7 @@ pub enum ApprovalSubcommand {
         #[arg(long, value_name = "NAME")]
         select: Option<String>,
     },
-    /// Reject a request, so that it can no longer be approved
+    /// Reject a request, so that it can no longer be approved; --reason tells the requester why
     Reject(ApprovalIdArg),
     /// Withdraw a request, so that it can no longer be approved
     ///
@@ -189,7 +189,12 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
 async fn list(state: String, globals: &GlobalArgs) -> Result<Vec<v1::Approval>, CliError> {
     let client = globals.client()?;
     let page = async |cursor| {
-        let request = v1::ListApprovalsRequest { state: state.clone(), limit: 1_000, cursor };
+        let request = v1::ListApprovalsRequest {
+            state: state.clone(),
+            limit: 1_000,
+            cursor,
+            ..Default::default()
+        };
         client.list_approvals(request).await.map(|page| (page.approvals, page.next_cursor))
     };
     let mut found = pagination::all(page).await?;
@@ -278,6 +283,7 @@ fn request_json(approval: &v1::Approval) -> Value {
         "target": approval.target,
         "description": approval.description,
         "context": approval.context,
+        "effects": approval.effects,
         "irreversible": text_json(&approval.irreversible),
         "reason": text_json(&approval.reason),
         "instance": text_json(&approval.instance),
@@ -299,6 +305,9 @@ fn request_json(approval: &v1::Approval) -> Value {
         "recovered_at": time_json(approval.recovered_at),
         "executed_index": approval.executed_index,
         "outcome": text_json(&approval.failure),
+        "closed_by": text_json(&approval.closed_by),
+        "closing_reason": text_json(&approval.closing_reason),
+        "explanation": text_json(&approval.explanation),
     })
 }
 
@@ -340,6 +349,7 @@ fn text(approval: &v1::Approval) -> String {
     table::fields(&[
         ("request", approval.id.clone()),
         ("command", approval.description.clone()),
+        ("effect", approval.effects.join(" ")),
         (
             "sign with",
             if approval.security_keys { "a security key".to_owned() } else { String::new() },
@@ -358,6 +368,8 @@ fn text(approval: &v1::Approval) -> String {
         ("state", approval.state.clone()),
         ("keys", approval.bulk.as_ref().map(key_list::progress_text).unwrap_or_default()),
         ("error", approval.failure.clone()),
+        ("closed by", approval.closed_by.clone()),
+        ("because", [&approval.closing_reason[..], &approval.explanation].concat()),
         ("next", granted.unwrap_or_default()),
         (
             "approvals",

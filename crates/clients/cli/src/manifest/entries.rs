@@ -187,6 +187,7 @@ pub(super) fn policy(form: &mut Form, it: &mut v1::ManifestPolicy) {
     form.plain("ttl", &SECONDS, &mut it.life_s);
     form.items("groups", &WORD, &mut it.groups);
     form.optional("exclusive", &FLAG, &mut it.exclusive);
+    form.optional("passkeys", &FLAG, &mut it.passkeys);
     form.optional("existing_keys", &FLAG, &mut it.existing_keys);
     form.plain("grant_uses", &COUNT, &mut it.grant_uses);
     form.plain("grant_for", &SECONDS, &mut it.grant_for_s);

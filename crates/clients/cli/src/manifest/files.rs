@@ -49,6 +49,18 @@ struct Reader<'a> {
 impl ManifestFiles {
     pub(crate) fn read(path: &Path, globals: &GlobalArgs) -> Result<Self, CliError> {
         let all = Self::read_for(path, globals.typed_instance())?;
+        let inherited = globals.instance.as_deref().filter(|_| globals.is_instance_inherited);
+        if let Some((file, instance)) = all.assumes_default.as_ref().zip(inherited)
+            && instance != DEFAULT
+        {
+            return Err(CliError::usage(
+                format!(
+                    "{} has a name without an instance, which could be in {instance} or in {DEFAULT}",
+                    file.display()
+                ),
+                "set `instance` under [manifest], pass --instance, or write INSTANCE/NAME",
+            ));
+        }
         if all.manifest.instance.is_empty() {
             narrowing::typed_or_warn(globals, "the manifest covers the whole cluster");
         }

@@ -33,7 +33,7 @@ pub(crate) fn text(plan: &SetupPlan) -> String {
     let SetupPlan { cluster_name, threshold, people: _, policy, backups, auto_unseal } = plan;
     let signed = match policy.signing {
         SigningRule::Optional => "unsigned",
-        SigningRule::AnyKey => "signed",
+        SigningRule::KeyOrPasskey | SigningRule::AnyKey => "signed",
         SigningRule::SecurityKey => "signed with security keys",
     };
     let every = duration::format(backups.every_ms / MS_PER_S);

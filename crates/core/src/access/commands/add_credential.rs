@@ -6,6 +6,7 @@ use crate::access::grant::Subject;
 use crate::access::services;
 use crate::access::{principal_helpers, shared_logins, subject_patterns};
 use crate::approvals::description::format_values::quoted;
+use crate::approvals::signing::SigningKey;
 use crate::approvals::{PrivilegeImpact, accepted_approvers, needs_acceptance};
 use crate::machine::prelude::*;
 use crate::state::State;
@@ -30,6 +31,10 @@ impl CommandRules for AddCredential {
             true => PrivilegeImpact::Nothing,
             false => PrivilegeImpact::As(Subject::Principal(self.principal)),
         }
+    }
+
+    fn since(&self) -> u32 {
+        self.credential.signing_key().map_or(1, SigningKey::since)
     }
 
     fn issues_credentials(&self) -> bool {

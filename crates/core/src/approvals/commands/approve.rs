@@ -19,6 +19,10 @@ impl CommandRules for Approve {
         }
     }
 
+    fn since(&self) -> u32 {
+        self.signature.as_ref().map_or(1, |signature| signature.key().since())
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut record = approvals::open(step, who, self.approval)?;
         if record.state == ApprovalState::Granted {

@@ -5,6 +5,7 @@ use crate::approvals::bulk::model::KeyListDigest;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::policy_fact;
 use crate::approvals::privilege_impact::PrivilegeImpact;
+use crate::approvals::signing::SigningRule;
 use crate::codec::hex;
 use crate::instances::check_open;
 use crate::limits;
@@ -90,7 +91,11 @@ fn key_policy_fact(policy: &ApprovalPolicy) -> String {
 
 fn requirement_text(policy: &ApprovalPolicy) -> String {
     let signed = if policy.signing.is_required() { "signed " } else { "" };
-    let keys = if policy.signing.needs_security_key() { " with security keys" } else { "" };
+    let keys = match policy.signing {
+        SigningRule::Optional | SigningRule::AnyKey => "",
+        SigningRule::KeyOrPasskey => " with keys or passkeys",
+        SigningRule::SecurityKey => " with security keys",
+    };
     let quorum = policy.quorum.get();
     format!(
         "; key policies require {quorum} {signed}approvals{keys} (approver role: {})",

@@ -4,7 +4,7 @@ use super::RejectApproval;
 use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
 use crate::approvals::removal::veto;
 use crate::approvals::request_record::ApprovalState;
-use crate::approvals::{self, evidence};
+use crate::approvals::{self, evidence, justification};
 use crate::machine::prelude::*;
 
 impl CommandRules for RejectApproval {
@@ -24,6 +24,7 @@ impl CommandRules for RejectApproval {
         veto::check(step, who, &record)?;
 
         evidence::record(step, &record, ApprovalStage::Rejected);
+        let record = justification::closing(step, record);
         approvals::end(step, record, ApprovalState::Rejected { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
     }

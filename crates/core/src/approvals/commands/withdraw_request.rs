@@ -4,7 +4,7 @@ use super::WithdrawApproval;
 use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
 use crate::approvals::removal::veto;
 use crate::approvals::request_record::ApprovalState;
-use crate::approvals::{self, evidence};
+use crate::approvals::{self, evidence, justification};
 use crate::machine::prelude::*;
 
 impl CommandRules for WithdrawApproval {
@@ -30,6 +30,7 @@ impl CommandRules for WithdrawApproval {
         veto::check(step, who, &record)?;
 
         evidence::record(step, &record, ApprovalStage::Withdrawn);
+        let record = justification::closing(step, record);
         approvals::end(step, record, ApprovalState::Withdrawn { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
     }

@@ -140,6 +140,7 @@ pub(crate) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
     };
     let signed = match signing {
         SigningRule::Optional => "approval",
+        SigningRule::KeyOrPasskey => "signed approval, also with passkeys,",
         SigningRule::AnyKey => "signed approval",
         SigningRule::SecurityKey => "signed approval with security keys",
     };

@@ -17,8 +17,17 @@ pub const APPROVAL: &str = "approval";
 /// The other requests whose grants a key use has consumed.
 pub const FURTHER_APPROVALS: &str = "further_approvals";
 /// The facts that serve verification, and are of no use in a table.
-pub const LONG_FACTS: [&str; 8] =
-    [DIGEST, QUORUM, EXPIRY, SIGNATURES, SIGNED_BY, KEYSPACE, BASIS, ENCODED_COMMAND];
+pub const LONG_FACTS: [&str; 9] = [
+    DIGEST,
+    QUORUM,
+    EXPIRY,
+    SIGNATURES,
+    SIGNED_BY,
+    PASSKEY_SIGNERS,
+    KEYSPACE,
+    BASIS,
+    ENCODED_COMMAND,
+];
 
 /// The [`ApprovalStage`].
 pub const STAGE: &str = "approval_stage";
@@ -30,6 +39,8 @@ pub const COMMAND_NAME: &str = "requested_command";
 pub const REQUEST_JUSTIFICATION: &str = "request_justification";
 /// The principals who signed the request, in the record of a part.
 pub(super) const SIGNED_BY: &str = "signed_by";
+/// The principals who signed the request with a passkey.
+pub(super) const PASSKEY_SIGNERS: &str = "signed_with_passkeys";
 const DIGEST: &str = "statement_digest";
 const QUORUM: &str = "statement_quorum";
 const EXPIRY: &str = "statement_expires_at_ms";
@@ -200,14 +211,22 @@ impl ApprovalStage {
 
 /// Returns the principals who have signed the request of a record. The requester can be among them.
 pub fn signers(facts: &AuditFacts) -> Vec<PrincipalId> {
-    let list = facts.0.get(SIGNATURES).or_else(|| facts.0.get(SIGNED_BY));
+    principals(facts.0.get(SIGNATURES).or_else(|| facts.0.get(SIGNED_BY)))
+}
+
+/// Returns those of the [`signers`] who have used a passkey.
+pub fn passkey_signers(facts: &AuditFacts) -> Vec<PrincipalId> {
+    principals(facts.0.get(PASSKEY_SIGNERS))
+}
+
+fn principals(list: Option<&String>) -> Vec<PrincipalId> {
     let items = list.into_iter().flat_map(|list| list.split(','));
 
     items.filter_map(|item| item.split(':').next()?.parse().ok().map(PrincipalId)).collect()
 }
 
 /// Bounds a reason, whose length only the proposing node has checked.
-pub(super) fn bounded(reason: &str) -> String {
+pub(crate) fn bounded(reason: &str) -> String {
     let mut reason = reason.to_owned();
     shorten(&mut reason);
     reason

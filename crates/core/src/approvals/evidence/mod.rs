@@ -18,6 +18,8 @@ use facts::{ApprovalEvidence, ApprovalStage};
 const COMMAND_BYTES: usize = 8 * 1_024;
 /// The most signatures that a record keeps: four times the largest quorum. Each takes up to 550 bytes.
 const SIGNATURES: usize = 32;
+/// For how many of those the signature of a passkey counts.
+const PASSKEY_SIZE: usize = 3;
 
 /// Adds the caller's reason to the record of the current command.
 pub(crate) fn record_reason(step: &mut ApplyContext) {
@@ -79,7 +81,14 @@ pub(super) fn of_request(
 
     let signed =
         request.approvals.iter().filter_map(|vote| Some((vote.principal, vote.signature.clone()?)));
-    let mut signatures: Vec<_> = signed.take(SIGNATURES).collect();
+    let fitting = signed.scan(SIGNATURES, |room, (signer, signature)| {
+        *room = room.checked_sub(if signature.key().is_passkey() { PASSKEY_SIZE } else { 1 })?;
+        Some((signer, signature))
+    });
+    let mut signatures: Vec<_> = fitting.collect();
+
+    let with_passkeys = signatures.iter().filter(|(_, signature)| signature.key().is_passkey());
+    let with_passkeys = Some(join_list(with_passkeys.map(|it| it.0))).filter(|it| !it.is_empty());
 
     // A request can have thousands of parts. They name only the signers, and their digest leads to the signatures.
     let signers = (stage == ApprovalStage::Part && !signatures.is_empty())
@@ -98,7 +107,11 @@ pub(super) fn of_request(
         statement: keeps_command.then_some(statement),
     };
     let approvers = if stage.is_execution() { request.approvers() } else { Vec::new() };
-    evidence.to_facts().and_some(facts::SIGNED_BY, signers).with_approvers(&approvers)
+    evidence
+        .to_facts()
+        .and_some(facts::SIGNED_BY, signers)
+        .and_some(facts::PASSKEY_SIGNERS, with_passkeys)
+        .with_approvers(&approvers)
 }
 
 /// Makes the statement of a new request unpredictable, if its command stays out of the audit log. A reader could otherwise

@@ -4,12 +4,14 @@
 //! agree on every signature, so accepting another form needs a feature level.
 
 mod key;
+mod passkey;
 mod rule;
 mod signature;
 mod ssh_signature;
 mod wire;
 
 pub use key::{SigningKey, SigningKeyError};
+pub use passkey::{Assertion, relying_party};
 pub use rule::SigningRule;
-pub use signature::{ApproverSignature, plain_message, ssh_message};
+pub use signature::{ApproverSignature, passkey_challenge, plain_message, ssh_message};
 pub use ssh_signature::{SSH_NAMESPACE, SignatureError};

@@ -1,7 +1,8 @@
 //! An approver's signature, as the log, bundles and audit records hold it.
 
 use super::key::SigningKey;
-use super::ssh_signature::{SignatureError, SshSignature};
+use super::passkey::Assertion;
+use super::ssh_signature::{self, SignatureError, SshSignature};
 use crate::codec::{hex, unhex};
 use data_encoding::BASE64;
 use minicbor::{Decode, Encode};
@@ -33,6 +34,14 @@ impl ApproverSignature {
             parts.parse_ssh()?;
         }
         Ok(parts)
+    }
+
+    /// Returns the signature for a browser's answer to a [`passkey_challenge`], if `key` has given that answer.
+    pub fn from_assertion(
+        key: &SigningKey,
+        assertion: Assertion<'_>,
+    ) -> Result<Self, SignatureError> {
+        Self::from_parts(&key.to_bytes(), &ssh_signature::of_assertion(key, assertion)?)
     }
 
     /// Reads the output of `ssh-keygen -Y sign`.
@@ -106,4 +115,9 @@ pub fn plain_message(digest: &[u8; 32]) -> Vec<u8> {
 /// What an SSH signature covers: the statement's digest as a line of text, which a shell can reproduce.
 pub fn ssh_message(digest: &[u8; 32]) -> String {
     hex(digest) + "\n"
+}
+
+/// The WebAuthn challenge with which a passkey signs the [`ssh_message`].
+pub fn passkey_challenge(digest: &[u8; 32]) -> Vec<u8> {
+    ssh_signature::challenge(ssh_message(digest).as_bytes())
 }

@@ -20,6 +20,10 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
+    pub(super) fn text(&mut self) -> Result<&'a str, Malformed> {
+        str::from_utf8(self.string()?).map_err(|_| Malformed)
+    }
+
     /// Reads a positive `mpint` of at most 256 bits, and pads it with leading zeros.
     pub(super) fn scalar(&mut self) -> Result<[u8; 32], Malformed> {
         let digits = match self.string()? {

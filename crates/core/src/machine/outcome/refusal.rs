@@ -156,6 +156,10 @@ pub enum Refusal {
     )]
     #[n(44)]
     SignatureInvalid,
+    /// The approval is signed with a passkey, which a policy does not allow.
+    #[error("the approval policy does not allow passkeys")]
+    #[n(75)]
+    PasskeyNotAllowed,
     /// The approval is signed with an ordinary key, which a policy does not count.
     #[error("the approval policy requires a signature from a security key")]
     #[n(68)]
@@ -579,6 +583,7 @@ impl Refusal {
             | Self::ApprovalOver { .. }
             | Self::Unsigned
             | Self::SecurityKeyRequired
+            | Self::PasskeyNotAllowed
             | Self::SignatureInvalid => Reason::ApprovalDenied,
             Self::RoleScope { .. }
             | Self::Permanent { .. }

@@ -143,10 +143,10 @@ impl CommandRules for ProveShare {
     }
 
     fn since(&self) -> u32 {
-        if matches!(self.intent, Some(CustodianIntent::ReleaseHold(_))) {
-            feature_levels::SAFE_DEFAULTS
-        } else {
-            1
+        match &self.intent {
+            Some(CustodianIntent::ReleaseHold(_)) => feature_levels::SAFE_DEFAULTS,
+            Some(CustodianIntent::Appoint(appointment)) => appointment.since(),
+            _ => 1,
         }
     }
 

@@ -111,7 +111,7 @@ impl SetupPlan {
             person.add_to(&mut form);
         }
 
-        form.number(quorum.into()).number(approver_role as u64).number(signing as u64);
+        form.number(quorum.into()).number(approver_role as u64).number(signing.number().into());
         form.number(*every_ms).number((*keep).into()).text(folder);
         form.optional(device.as_ref().map(|id| &id.bytes()[..]));
         for person in people {

@@ -2,7 +2,7 @@
 
 use askama::filters::{Html, HtmlSafe};
 use conclave_formats::advice::{Advice, Remedy, Step};
-use conclave_formats::names::escape_hidden_chars;
+use conclave_formats::names::{escape_hidden_chars, qualified};
 pub(crate) use conclave_formats::values::counted;
 use conclave_formats::values::time::UtcTime;
 use conclave_proto::v1::{ApprovalPolicy, Key, KeyState};
@@ -180,6 +180,11 @@ pub(crate) fn name_of(key: &Key) -> &str {
     key.aliases.first().unwrap_or(&key.id)
 }
 
+/// Returns a key's name with its instance, because other instances can have the same alias.
+pub(crate) fn full_name_of(key: &Key) -> String {
+    qualified::key(&key.instance, &key.aliases, &key.id)
+}
+
 /// Returns a key's description with its line breaks. Other hidden characters are escaped.
 pub(crate) fn description_of(key: &Key) -> String {
     key.description.trim().lines().map(escape_hidden_chars).collect::<Vec<_>>().join("\n")
@@ -251,6 +256,11 @@ pub(crate) fn in_words(advice: &Advice) -> String {
             Remedy::GetKey | Remedy::GetImpact => "the key's page",
             Remedy::Status => "the page Cluster",
             Remedy::Approve => "the page Approvals",
+            Remedy::Force => "the checkbox beside Request deletion on the key's page",
+            Remedy::ApprovalReason => "the field Reason",
+            Remedy::Scope => "the field Scope",
+            Remedy::Until => "the field Expires",
+            Remedy::Signature => "a passkey, or the command line",
             _ => return step.command_line(),
         };
         match &step.ask {

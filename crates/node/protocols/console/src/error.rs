@@ -3,8 +3,8 @@
 use crate::display::{in_words, sentence};
 use crate::response::ConsoleResponse;
 use crate::single_sign_on::SsoError;
+use conclave_core::ports::preview::Preview;
 use conclave_formats::Reason;
-use conclave_formats::consequence::Consequence;
 use conclave_front::CallError;
 use http::StatusCode;
 use tonic::Code;
@@ -13,12 +13,14 @@ use tonic::Code;
 pub(crate) type PageResult = Result<ConsoleResponse, ConsoleError>;
 
 pub(crate) enum ConsoleError {
-    /// There is no valid session: none was started, it has expired, or the cluster is sealed or uninitialized.
+    /// There is no valid session: none was started, or it has ended.
     Session,
+    /// The node is sealed or uninitialized, or has no quorum.
+    Outage(PageError),
     /// The change requires approval; holds the id of the approval request.
     Waits(String),
-    /// The change cannot be undone or locks somebody out, and the user has yet to confirm that.
-    Unconfirmed(Vec<(Consequence, String)>),
+    /// The user has yet to confirm this change. Has what was wrong with an attempt to do so.
+    Unconfirmed(Box<Preview>, Option<PageError>),
     Refused(PageError),
 }
 
@@ -42,6 +44,21 @@ impl PageError {
             "This page does not exist, or you do not have permission to view it.",
             "",
         )
+    }
+
+    pub(crate) fn not_permitted() -> PageError {
+        PageError::new(StatusCode::FORBIDDEN, "Your roles do not permit what this form does.", "")
+    }
+
+    pub(crate) fn other_effect() -> PageError {
+        let message =
+            "The change would now have another effect than the page showed. Nothing was changed.";
+        PageError::new(StatusCode::CONFLICT, message, "Read it again.")
+    }
+
+    pub(crate) fn only_session() -> PageError {
+        let message = "A session cannot make this change. Nothing was changed.";
+        PageError::new(StatusCode::FORBIDDEN, message, "Paste your token.")
     }
 
     pub(crate) fn foreign() -> PageError {
@@ -92,7 +109,25 @@ impl From<CallError> for PageError {
             Code::FailedPrecondition | Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
-        PageError::new(http, &sentence(error.message()), &sentence(&in_words(error.advice())))
+        let of_field = error.field().and_then(|field| {
+            let problem = error.message().strip_prefix(field)?.strip_prefix(": ")?;
+            Some(format!("{}: {problem}", label(field)))
+        });
+        let message = of_field.as_deref().unwrap_or(error.message());
+        PageError::new(http, &sentence(message), &sentence(&in_words(error.advice())))
+    }
+}
+
+/// Returns what the forms call a field of the API.
+fn label(field: &str) -> String {
+    let field = field.split('[').next().unwrap_or(field);
+    match field.rsplit('.').next().unwrap_or(field) {
+        "set_labels" | "remove_labels" => "Labels".to_owned(),
+        "rotate_every_s" => "Rotation period".to_owned(),
+        "expires_at" | "until" => "Expiry".to_owned(),
+        "life_s" => "Time to approve".to_owned(),
+        "requested_by" => "Requester".to_owned(),
+        other => other.replace('_', " "),
     }
 }
 
@@ -137,18 +172,11 @@ impl From<PageError> for ConsoleError {
 
 impl From<CallError> for ConsoleError {
     fn from(error: CallError) -> ConsoleError {
-        use Reason::{NotInitialized, Sealed, TokenExpired, Unauthenticated};
+        use Reason::{NoQuorum, NotInitialized, Sealed, TokenExpired, Unauthenticated};
         match (error.pending_approval(), error.reason()) {
             (Some(approval), _) => ConsoleError::Waits(approval.to_owned()),
-            (_, Some(Unauthenticated | TokenExpired | Sealed | NotInitialized)) => {
-                ConsoleError::Session
-            }
-            _ if !error.consequences().is_empty() => {
-                let consequences = error.consequences().into_iter();
-                ConsoleError::Unconfirmed(
-                    consequences.map(|(kind, text)| (kind, text.to_owned())).collect(),
-                )
-            }
+            (_, Some(Unauthenticated | TokenExpired)) => ConsoleError::Session,
+            (_, Some(Sealed | NotInitialized | NoQuorum)) => ConsoleError::Outage(error.into()),
             _ => ConsoleError::Refused(error.into()),
         }
     }

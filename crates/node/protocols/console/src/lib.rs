@@ -4,9 +4,13 @@
 //! roles, limits, approvals and auditing apply. It stores no state: a session is a cluster token, which is valid on
 //! every node.
 //!
+//! No template says what a change will do or has done. The node's dry run writes the page that confirms it, see [`change`],
+//! and the browser is then sent to the present state.
+//!
 //! Tests: `.ci/test console`, and `.ci/run console` in a browser.
 
 mod assets;
+mod change;
 mod display;
 mod error;
 mod layout;
@@ -24,9 +28,10 @@ use futures::FutureExt;
 use http::header::ACCEPT;
 use http::request::Parts;
 use http::{Method, Response};
-use request::ConsoleRequest;
+use request::{ConsoleRequest, ConsoleSettings};
 use response::{ConsoleResponse, ROOT};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tonic::body::Body;
 
 pub use pages::{Form, KeyForm, REPORT_BYTES};
@@ -38,23 +43,29 @@ pub const FORM_BYTES: usize = 768 * 1024;
 /// Maximum fields in a form. A parsed field takes many times its size, and forms are parsed before authentication.
 const FORM_FIELDS: usize = 4_096;
 
+/// The forms that go on after their browsers have left. Any further ones end with their connections, or a flood of abandoned
+/// requests could fill the memory.
+static DETACHED_FORMS: Semaphore = Semaphore::const_new(64);
+
 /// The web console front end.
-pub struct Console {
-    transport: ConsoleTlsMode,
-    clock: Arc<dyn Clock>,
-    sso: Option<Arc<dyn SingleSignOn>>,
-}
+pub struct Console(ConsoleSettings);
 
 impl Console {
     /// Creates the front end.
     pub fn new(transport: ConsoleTlsMode, clock: Arc<dyn Clock>) -> Console {
-        Console { transport, clock, sso: None }
+        Console(ConsoleSettings { transport, clock, sso: None, url: None })
     }
 
     /// Offers sign-in through this identity provider, if there is one.
     #[must_use]
     pub fn with_single_sign_on(self, sso: Option<Arc<dyn SingleSignOn>>) -> Console {
-        Console { sso, ..self }
+        Console(ConsoleSettings { sso, ..self.0 })
+    }
+
+    /// Lets users create passkeys at the setting `console.url`, if it is set.
+    #[must_use]
+    pub fn with_url(self, url: Option<&str>) -> Console {
+        Console(ConsoleSettings { url: url.map(Arc::from), ..self.0 })
     }
 
     async fn answer(&self, parts: Parts, body: Body, client: InProcessClient) -> Response<Body> {
@@ -69,9 +80,16 @@ impl Console {
         else {
             return ConsoleResponse::too_long(FORM_BYTES).into_http();
         };
-        let (clock, sso) = (self.clock.clone(), self.sso.clone());
-        let request = ConsoleRequest::new(parts, &form, client, self.transport, clock, sso);
-        pages::respond(request).await.into_http()
+
+        let request = ConsoleRequest::new(parts, &form, client, self.0.clone());
+        let permit = request.is_change().then(|| DETACHED_FORMS.try_acquire().ok()).flatten();
+        let response = pages::respond(request).map(ConsoleResponse::into_http);
+        match permit {
+            Some(permit) => tokio::spawn(response.inspect(|_| drop(permit)))
+                .await
+                .unwrap_or_else(|_| ConsoleResponse::interrupted().into_http()),
+            None => response.await,
+        }
     }
 }
 

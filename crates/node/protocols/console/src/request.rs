@@ -1,31 +1,38 @@
-//! Parses browser requests and makes API calls on the user's behalf.
+//! Parses browser requests, and reads from the API on the user's behalf.
 
 use crate::display::query_string;
 use crate::error::{ConsoleError, PageError};
-use crate::response::ROOT;
+use crate::response::{ROOT, within_console};
 use crate::session::ConsoleTlsMode;
 use crate::single_sign_on::SingleSignOn;
 use conclave_core::access::lookup_purpose::LookupPurpose;
 use conclave_core::access::roles::Action;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::token::{Token, find_bearer};
-use conclave_formats::{Reason, approval_reason, metadata};
+use conclave_formats::{Reason, approval_reason};
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{fields, path_segments};
-use conclave_proto::rpc::{Change, Rpc};
+use conclave_proto::rpc::Rpc;
 use conclave_proto::v1;
 use http::header::{HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Uri};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use uuid::Uuid;
 
 /// The header in which browsers report whether a request is same-origin or cross-site.
 const SITE: &str = "sec-fetch-site";
-/// The field that the button of `consequences.html` adds to a form.
-const ACCEPT_CONSEQUENCES: &str = "accept_consequences";
+
+/// What all requests to a console have in common.
+#[derive(Clone)]
+pub(crate) struct ConsoleSettings {
+    pub(crate) transport: ConsoleTlsMode,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) sso: Option<Arc<dyn SingleSignOn>>,
+    /// The setting `console.url`.
+    pub(crate) url: Option<Arc<str>>,
+}
 
 /// A parsed browser request, with the means to make API calls as its user.
 pub(crate) struct ConsoleRequest {
@@ -46,14 +53,13 @@ pub(crate) struct ConsoleRequest {
     /// The host and port by which the browser has reached this node.
     pub(crate) host: String,
     pub(crate) sso: Option<Arc<dyn SingleSignOn>>,
+    pub(crate) console_url: Option<Arc<str>>,
     /// The cookie of a single sign-on that this browser has started.
     pub(crate) sso_cookie: Option<String>,
     /// Whether the request is same-origin, that is, sent by a page of this console.
     is_from_here: bool,
     /// Whether the request is cross-site, in which case the browser withholds the session cookie.
     pub(crate) is_from_elsewhere: bool,
-    /// Whether the form itself has made the user confirm what cannot be undone.
-    is_confirmed: AtomicBool,
     /// The error to show, once the request has been rejected.
     pub(crate) refused: Option<PageError>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -66,20 +72,17 @@ impl ConsoleRequest {
         parts: Parts,
         body: &[u8],
         mut client: InProcessClient,
-        transport: ConsoleTlsMode,
-        clock: Arc<dyn Clock>,
-        sso: Option<Arc<dyn SingleSignOn>>,
+        settings: ConsoleSettings,
     ) -> ConsoleRequest {
+        let ConsoleSettings { transport, clock, sso, url: console_url } = settings;
         let Parts { method, uri, headers, .. } = parts;
         let secret = transport.secret(&headers);
         let form = fields(body);
         // The request id comes from the form, so submitting the form twice has only one effect.
         let id = form.get("request_id").map_or("", |id| id.trim()).to_owned();
         client.derive_request_ids(move |_, _| id.clone());
-        client = match form.get(ACCEPT_CONSEQUENCES).and_then(|names| names.parse().ok()) {
-            Some(names) => client.with(metadata::ACCEPT, names),
-            None => client.with(metadata::CONFIRM_FIRST, HeaderValue::from_static("true")),
-        };
+        // The button "Go back" of a confirmation shows the form again, with what was typed.
+        let method = if form.contains_key("go_back") { Method::GET } else { method };
         ConsoleRequest {
             method,
             path: path_segments(uri.path().strip_prefix(ROOT).unwrap_or_default()),
@@ -96,7 +99,7 @@ impl ConsoleRequest {
             sso_cookie: transport.sso_value(&headers).map(str::to_owned),
             is_from_here: is_from_here(&headers, &uri),
             is_from_elsewhere: headers.get(SITE).is_some_and(|site| site == "cross-site"),
-            is_confirmed: AtomicBool::new(false),
+            console_url,
             refused: None,
             clock,
         }
@@ -133,9 +136,26 @@ impl ConsoleRequest {
         self.form.get(name).map_or("", String::as_str)
     }
 
-    /// Returns all submitted fields, so that a page can submit them again.
+    /// Returns the submitted fields, so that a page can submit them again. It never repeats a token.
     pub(crate) fn form_fields(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.form.iter()
+        self.form.iter().filter(|(name, _)| *name != "token")
+    }
+
+    /// Returns the values of a query parameter that can be repeated.
+    pub(crate) fn query_values(&self, name: &str) -> Vec<String> {
+        let pairs = form_urlencoded::parse(self.raw_query().as_bytes());
+        pairs.filter(|(given, _)| given == name).map(|(_, value)| value.into_owned()).collect()
+    }
+
+    /// Returns the time against which the form's relative times are read. It stays that of its first submission, so that
+    /// confirming and repeating it make the same change.
+    pub(crate) fn form_time_ms(&self) -> u64 {
+        self.form("submitted_at").parse().unwrap_or_else(|_| self.clock.wall_ms())
+    }
+
+    /// Returns the page that has a form without one of its own, such as a button in a row.
+    pub(crate) fn back(&self) -> Option<&str> {
+        Some(self.form("back")).filter(|url| !url.is_empty()).map(within_console)
     }
 
     /// Returns a form field, or else the query parameter of the same name.
@@ -149,31 +169,6 @@ impl ConsoleRequest {
     /// Whether the form's checkbox `name` was ticked.
     pub(crate) fn ticked(&self, name: &str) -> bool {
         !self.form(name).is_empty()
-    }
-
-    /// Checks that the user has typed `name` to confirm the change.
-    pub(crate) fn check_typed_name(&self, name: &str) -> Result<(), PageError> {
-        if self.form("name") != name {
-            return Err(PageError::wrong_name(name));
-        }
-        self.note_confirmed();
-        Ok(())
-    }
-
-    /// Notes that the form itself has made the user confirm what cannot be undone.
-    pub(crate) fn note_confirmed(&self) {
-        self.is_confirmed.store(true, Ordering::Relaxed);
-    }
-
-    /// See [`Self::note_confirmed`].
-    pub(crate) fn is_confirmed(&self) -> bool {
-        self.is_confirmed.load(Ordering::Relaxed)
-    }
-
-    /// Lets all further changes of this request go ahead although they cannot be undone.
-    pub(crate) fn accept_consequences(&mut self) {
-        self.caller.remove(metadata::CONFIRM_FIRST);
-        self.without_session.remove(metadata::CONFIRM_FIRST);
     }
 
     /// Rejects a form submitted from another origin (CSRF protection).
@@ -221,10 +216,10 @@ impl ConsoleRequest {
         }
     }
 
-    /// Returns the URL of this page without its status message, and with these query parameters replaced.
+    /// Returns the URL of this page with these query parameters replaced.
     pub(crate) fn url_with(&self, changes: &[(&str, &str)]) -> String {
         let path = self.address.split('?').next().unwrap_or(ROOT);
-        let is_kept = |name: &str| name != "said" && changes.iter().all(|it| it.0 != name);
+        let is_kept = |name: &str| changes.iter().all(|it| it.0 != name);
         let given = self.query.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let mut fields: Vec<_> = given.filter(|(name, _)| is_kept(name)).collect();
         fields.extend(changes);
@@ -232,14 +227,6 @@ impl ConsoleRequest {
             "" => path.to_owned(),
             query => format!("{path}?{query}"),
         }
-    }
-
-    /// Runs a mutation as the user. The form's `reason` field is passed to the approvers if the mutation needs approval.
-    pub(crate) async fn change<R: Rpc<Request: Change>>(
-        &self,
-        request: R::Request,
-    ) -> Result<R::Answer, ConsoleError> {
-        Ok(self.with_reason(self.caller.clone())?.change::<R>(request).await?)
     }
 
     /// Returns `caller` with the form's `reason` field as its approval reason.

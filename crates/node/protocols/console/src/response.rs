@@ -12,11 +12,17 @@ use tonic::body::Body;
 /// The URL path prefix of the console.
 pub(crate) const ROOT: &str = "/console";
 const HTML: &str = "text/html; charset=utf-8";
+const TEXT: &str = "text/plain; charset=utf-8";
 /// The Content Security Policy: only same-origin resources, no inline scripts, and no framing by other pages.
 const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
      form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
 );
+
+/// Returns `to` if it is a URL of the console, so that no link or redirect leads to another site.
+pub(crate) fn within_console(to: &str) -> &str {
+    if to.starts_with(ROOT) { to } else { ROOT }
+}
 
 /// An HTTP response to the browser, with the console's security headers.
 pub(crate) struct ConsoleResponse(Response<Body>);
@@ -36,12 +42,6 @@ impl ConsoleResponse {
         answer
     }
 
-    /// Returns a redirect to the URL `to`, whose page then shows the status message with the code `said`.
-    pub(crate) fn go_saying(to: &str, said: &str) -> ConsoleResponse {
-        let separator = if to.contains('?') { '&' } else { '?' };
-        ConsoleResponse::go(&format!("{to}{separator}said={said}"))
-    }
-
     /// Returns a file download with this file name and content type.
     pub(crate) fn file(name: &str, kind: &'static str, body: Body) -> ConsoleResponse {
         let mut answer = ConsoleResponse::new(StatusCode::OK, kind, String::new());
@@ -56,8 +56,12 @@ impl ConsoleResponse {
     pub(crate) fn too_long(limit: usize) -> ConsoleResponse {
         let text =
             format!("The form is larger than {limit} bytes. Go back and shorten its values.");
-        let kind = "text/plain; charset=utf-8";
-        ConsoleResponse::new(StatusCode::PAYLOAD_TOO_LARGE, kind, text)
+        ConsoleResponse::new(StatusCode::PAYLOAD_TOO_LARGE, TEXT, text)
+    }
+
+    pub(crate) fn interrupted() -> ConsoleResponse {
+        let text = "The node is stopping. Reload this page to submit the form again.".to_owned();
+        ConsoleResponse::new(StatusCode::SERVICE_UNAVAILABLE, TEXT, text)
     }
 
     fn new(status: StatusCode, kind: &'static str, body: String) -> ConsoleResponse {

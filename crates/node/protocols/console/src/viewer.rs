@@ -9,7 +9,9 @@ use conclave_core::access::Resource;
 use conclave_core::access::caller_roles::{CallerRoles, CallerRolesSlot, InstanceOfCaller};
 use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
 use conclave_core::access::roles::{Action, Role};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::ids::{InstanceId, KeyId, RingId};
+use conclave_core::instances::DEFAULT;
 use conclave_core::machine::command::Scope;
 use conclave_proto::{rpc, v1};
 use std::collections::BTreeMap;
@@ -61,14 +63,15 @@ impl Viewer {
     /// Returns the entries of the menu whose pages the principal can open.
     pub(crate) fn sections(&self) -> Vec<Section> {
         let on_cluster = |action| self.may(action, Place::Cluster);
+        let for_team = |action| on_cluster(action) || !self.whole_instances(action).is_empty();
         let all = [
             ("Overview", "", true),
             ("Keys", "/keys", !self.instances_with(Action::ListKeys).is_empty()),
             ("Approvals", "/approvals", true),
             ("Policies", "/policies", on_cluster(Action::Status)),
             ("Instances", "/instances", self.may_anywhere(Action::GetInstance)),
-            ("Access", "/access", on_cluster(Action::ListAccess)),
-            ("Audit", "/audit", on_cluster(Action::ReadAudit)),
+            ("Access", "/access", for_team(Action::ListAccess)),
+            ("Audit", "/audit", for_team(Action::ReadAudit)),
             ("Erasures", "/erasures", self.may_anywhere(Action::ReadErasure)),
             ("Cluster", "/cluster", on_cluster(Action::Status)),
         ];
@@ -118,6 +121,26 @@ impl Viewer {
     /// Returns the instances in which a binding permits `action` on some part, in order.
     pub(crate) fn instances_with(&self, action: Action) -> Vec<&str> {
         self.instances().filter(|name| self.may_within(action, name)).collect()
+    }
+
+    /// Returns the instances on all of which a binding permits `action`, in order.
+    pub(crate) fn whole_instances(&self, action: Action) -> Vec<&str> {
+        self.instances().filter(|name| self.may(action, Place::Instance(name))).collect()
+    }
+
+    /// Whether a binding permits `action` on the principal with this name, which may be the service of a team.
+    pub(crate) fn may_on_principal(&self, action: Action, name: &str) -> bool {
+        self.may(action, Place::Cluster)
+            || name.split_once('/').is_some_and(|(team, _)| self.may(action, Place::Instance(team)))
+    }
+
+    /// Returns the key ring that gets the principal's new keys in an instance.
+    pub(crate) fn home_ring(&self, instance: &str) -> &str {
+        self.roles.instances.get(instance).and_then(|it| it.home_ring.as_deref()).unwrap_or(DEFAULT)
+    }
+
+    pub(crate) fn passkeys(&self) -> &[SigningKey] {
+        &self.roles.passkeys
     }
 
     /// Returns the key rings of an instance on which, or on a key of which, the principal has a binding.

@@ -44,7 +44,7 @@ pub(super) fn api(
     routes: Routes,
     on: EnabledFrontEnds,
     services: Services,
-    sso: Option<Arc<dyn SingleSignOn>>,
+    console: Console,
     login: LoginSettingsEndpoint,
 ) -> Router {
     let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
@@ -56,7 +56,7 @@ pub(super) fn api(
         Box::new(PublicJwksEndpoint(services.clone())) as Box<dyn FrontEnd>,
         Box::new(HealthProbes(services)),
         Box::new(login),
-        switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls, sso)),
+        switch(on.console, "console.enabled", Box::new(console)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
         switch(on.transit, "transit.enabled", Box::new(transit)),
         switch(on.aws_kms, "aws_kms.enabled", Box::new(AwsKms::new(Arc::new(SystemClock)))),
@@ -66,8 +66,8 @@ pub(super) fn api(
 }
 
 /// Returns the console's paths for the loopback listener, where a browser needs no TLS certificate.
-pub(super) fn loopback_console(routes: Routes, sso: Option<Arc<dyn SingleSignOn>>) -> axum::Router {
-    let router = router(routes, vec![console(ConsoleTlsMode::Loopback, sso)]);
+pub(super) fn loopback_console(routes: Routes, console: Console) -> axum::Router {
+    let router = router(routes, vec![Box::new(console)]);
     let paths = ["/console", "/console/{*page}"].into_iter();
     paths.fold(axum::Router::new(), |it, path| it.route_service(path, router.clone()))
 }
@@ -86,8 +86,13 @@ fn health_probe(services: Services) -> NodeHealthProbe {
     })
 }
 
-fn console(transport: ConsoleTlsMode, sso: Option<Arc<dyn SingleSignOn>>) -> Box<dyn FrontEnd> {
-    Box::new(Console::new(transport, Arc::new(SystemClock)).with_single_sign_on(sso))
+pub(super) fn console(
+    transport: ConsoleTlsMode,
+    config: &Config,
+    sso: Option<Arc<dyn SingleSignOn>>,
+) -> Console {
+    let console = Console::new(transport, Arc::new(SystemClock));
+    console.with_single_sign_on(sso).with_url(config.console.url.as_deref())
 }
 
 pub(super) fn router(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>) -> Router {

@@ -12,6 +12,7 @@ use crate::listen::{
 use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::tls::NodeTls;
 use conclave_config::Config;
+use conclave_console::ConsoleTlsMode;
 use conclave_proto::dispatch::Routes;
 use conclave_service::node::Services;
 use conclave_service::node::supervisor::job_span;
@@ -178,20 +179,22 @@ impl ClientListeners {
 
         let on = EnabledFrontEnds::of(config);
         let sso = OpenIdSignIn::of(&config.console, self.services.clone());
+        let console = |transport| front_ends::console(transport, config, sso.clone());
         for (routes, router) in &self.api_routers {
             let api = front_ends::api(
                 routes.clone(),
                 on,
                 self.services.clone(),
-                sso.clone(),
+                console(ConsoleTlsMode::Tls),
                 self.login.clone(),
             );
             router.replace(listen::behind_proxies(api, proxies));
         }
 
         if let Some((routes, router)) = &self.loopback_console {
-            let console = on.console.then(|| front_ends::loopback_console(routes.clone(), sso));
-            router.replace_with_paths(console.unwrap_or_default());
+            let paths =
+                || front_ends::loopback_console(routes.clone(), console(ConsoleTlsMode::Loopback));
+            router.replace_with_paths(on.console.then(paths).unwrap_or_default());
         }
     }
 

@@ -194,7 +194,9 @@ impl AccessContext<'_> {
         };
         let Some(current) = current else { return };
 
-        let signing_loss = if new.signing.is_required() {
+        let signing_loss = if new.signing.allows_passkeys() {
+            "it allows passkeys"
+        } else if new.signing.is_required() {
             "it requires no security keys"
         } else {
             "it requires no signatures"

@@ -11,22 +11,28 @@ use conclave_core::machine::entry::EntryTime;
 use conclave_core::state::State;
 use conclave_formats::values::counted;
 
-/// Describes the command of an approval request. `instance` is the instance in which the command acts.
+/// Describes a command that has no approval request.
+pub(super) fn of_command(state: &State<'_>, command: &Command, now_ms: u64) -> String {
+    description(state, command, state.instance_containing(command.scope(state)), now_ms)
+}
+
+/// Describes a command that was given at `at_ms`. `instance` is the instance in which it acts.
 pub(super) fn description(
     state: &State<'_>,
-    record: &ApprovalRecord,
+    command: &Command,
     instance: Option<InstanceId>,
+    at_ms: u64,
 ) -> String {
-    let (command, names) = (record.command(), DisplayNameResolver { state, instance });
-    if let Command::ApplyManifest(manifest) = &command {
+    let names = DisplayNameResolver { state, instance };
+    if let Command::ApplyManifest(manifest) = command {
         return manifest
             .summary(&instance.map_or("the cluster".to_owned(), |id| {
                 format!("instance {}", names.instance(id))
             }));
     }
 
-    let words = describe(&command, &names);
-    let after = |ms: u64| names.time(record.requested_at_ms.saturating_add(ms));
+    let words = describe(command, &names);
+    let after = |ms: u64| names.time(at_ms.saturating_add(ms));
     let keys_of = |instance| counted(state.counts(instance).keys.iter().sum(), "key");
     match command {
         Command::DeleteKey(command) => match state.key(command.key) {
@@ -39,7 +45,7 @@ pub(super) fn description(
             None => words,
         },
         Command::CloseInstance(command) => {
-            let purged = after(reopen_window_ms(state, command.instance, record.requested_at_ms));
+            let purged = after(reopen_window_ms(state, command.instance, at_ms));
             format!(
                 "{words}, no earlier than {purged}; the instance has {}",
                 keys_of(command.instance)
@@ -78,11 +84,10 @@ pub(super) fn description(
 }
 
 /// Returns the warnings that the requester would have got without approvals, as a continuation of the description.
-pub(super) fn row_warnings(state: &State<'_>, record: &ApprovalRecord, now: EntryTime) -> String {
-    let command = record.command();
+pub(super) fn row_warnings(state: &State<'_>, command: &Command, now: EntryTime) -> String {
     let warning = |risk: RowRisk| risk.warning(state, &state.key(command.key()?)?, now);
 
-    let warnings = RowRisk::of_command(&command).into_iter().filter_map(warning);
+    let warnings = RowRisk::of_command(command).into_iter().filter_map(warning);
     warnings.fold(String::new(), |text, warning| text + "; warning: " + &warning)
 }
 

@@ -2,6 +2,7 @@
 
 use super::access_context;
 use super::command_description::{description, irreversible, row_warnings};
+use super::effects::Effects;
 use crate::access::render::{hex, scope_text};
 use crate::keys::impact_report::impact;
 use crate::keys::name_warnings;
@@ -18,10 +19,12 @@ use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::timers;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::command::Scope;
+use conclave_core::machine::command_name::CommandName;
 use conclave_core::machine::consequences::Consequences;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
+use conclave_formats::Reason;
 use conclave_proto::v1;
 
 /// Renders a scope's approval policy: the actions that it covers and who must approve them.
@@ -47,6 +50,7 @@ pub fn policy(
         life_s: policy.life_ms / 1_000,
         signed: policy.signing.is_required(),
         security_keys: policy.signing.needs_security_key(),
+        passkeys: policy.signing.allows_passkeys(),
         groups: policy.groups().cloned().collect(),
         missing_approvers: 0,
         grant_uses: policy.sign_grant.map_or(0, |grant| grant.uses),
@@ -91,7 +95,7 @@ pub fn approval(
     let follows = |rule| {
         follows_rule(record, &now, rule, needs.iter().any(|need| need.policy.signing >= rule))
     };
-    let key = key_id(record);
+    let (command, key) = (record.command(), key_id(record));
     let instance = Resource::of_scope(state, record.scope).instance();
 
     v1::Approval {
@@ -99,12 +103,12 @@ pub fn approval(
         command: record.name.clone(),
         by_access_key: !counts_requester(state, point, record, &now),
         target: scope_text(state, view, record.scope),
-        description: match now {
-            ApprovalState::Open => {
-                description(state, record, instance) + &row_warnings(state, record, point.now)
+        description: description(state, &command, instance, record.requested_at_ms)
+            + &match now {
+                ApprovalState::Open => row_warnings(state, &command, point.now),
+                _ => uses_left(record),
             }
-            _ => description(state, record, instance) + &uses_left(record),
-        } + &name_warnings::of_request(state, record)
+            + &name_warnings::of_request(state, record)
             + &accepted(record),
         irreversible: match now {
             ApprovalState::Open => {
@@ -123,6 +127,13 @@ pub fn approval(
         names: Default::default(),
         credential_problem: String::new(),
         vote_problem: String::new(),
+        effects: Vec::new(),
+        closed_by: match now {
+            ApprovalState::Rejected { by } | ApprovalState::Withdrawn { by } => name_of(view, by),
+            _ => String::new(),
+        },
+        closing_reason: record.closing_reason.clone().unwrap_or_default(),
+        explanation: explanation(record, &now).unwrap_or_default(),
         requested_by: name_of(view, record.requested_by),
         requested_at: Some(timestamp(record.requested_at_ms)),
         agreements: record.approvals.iter().map(agreement).collect(),
@@ -147,11 +158,41 @@ pub fn approval(
             expires_at_ms: statement.expires_at_ms,
             basis: statement.basis.to_vec(),
         }),
-        signed: follows(SigningRule::AnyKey),
+        signed: follows(SigningRule::KeyOrPasskey),
+        passkeys: now == ApprovalState::Open && record.allows_passkeys(state),
         security_keys: follows(SigningRule::SecurityKey),
         waits_for_caller: state
             .principal(caller)
             .is_some_and(|caller| approvals::awaits(state, &caller, record, point.now)),
+    }
+}
+
+/// Says why a request has ended without its effect, unless a person has ended it.
+fn explanation(record: &ApprovalRecord, now: &ApprovalState) -> Option<String> {
+    let changed = match record.scope {
+        _ if record.manifest().is_some() => {
+            "Something that the manifest changes, or an approval policy,"
+        }
+        Scope::Key(_) => "The state of the key, its registered resources or an approval policy",
+        Scope::Instance(_) | Scope::Ring(..) => "The state of the instance or an approval policy",
+        Scope::Cluster if record.name == CommandName::ResumePrincipal.as_str() => {
+            "The state of the principal or an approval policy"
+        }
+        Scope::Cluster => "An approval policy",
+    };
+
+    match now {
+        ApprovalState::Void => Some(format!(
+            "{changed} changed after the request was made, so it can no longer run. The requester can ask again."
+        )),
+        ApprovalState::Failed { reason } if reason == Reason::PermissionDenied.as_str() => Some(
+            "The requester was suspended or had lost the role when the last approval came, so nothing changed."
+                .to_owned(),
+        ),
+        ApprovalState::Failed { reason } => Some(format!(
+            "The command was refused when the last approval came, so nothing changed. The code {reason} is explained by: conclave manual errors"
+        )),
+        _ => None,
     }
 }
 
@@ -220,9 +261,7 @@ pub fn detailed(
     let on = Resource::of_scope(state, record.scope);
     let may_see = shown.waits_for_caller || point.held(caller).permit(Action::GetKey, on).is_ok();
     let key_details = if may_see { key_details(state, point, record) } else { None };
-    let vote = || approvals::check_vote(state, point.now, caller, record).err();
-    let problem = shown.waits_for_caller.then(vote).flatten();
-    let credential_problem = problem.map(|it| it.to_string()).unwrap_or_default();
+    let credential_problem = credential_problem(state, point, record, caller, &shown);
     let is_open = shown.state == ApprovalState::Open.name();
     let refusal =
         is_open.then(|| approvals::check_beforehand(state, point.now, caller, record).err());
@@ -247,7 +286,33 @@ pub fn detailed(
         }
         _ => Default::default(),
     };
-    v1::Approval { changes, names, key_details, context, credential_problem, vote_problem, ..shown }
+    let is_concerned = may_see || may_list || record.requested_by == caller.caller().principal();
+    let effects = match is_open && is_concerned {
+        true => Effects::of_request(state, record, point.now).sentences,
+        false => Vec::new(),
+    };
+    v1::Approval {
+        changes,
+        names,
+        key_details,
+        context,
+        effects,
+        credential_problem,
+        vote_problem,
+        ..shown
+    }
+}
+
+/// Says why the credential of `caller` cannot decide on a request that waits for its principal; empty if it can.
+pub fn credential_problem(
+    state: &State<'_>,
+    point: &ViewAndTime,
+    record: &ApprovalRecord,
+    caller: &Authenticated,
+    shown: &v1::Approval,
+) -> String {
+    let vote = || approvals::check_vote(state, point.now, caller, record).err();
+    shown.waits_for_caller.then(vote).flatten().map(|it| it.to_string()).unwrap_or_default()
 }
 
 /// Renders the key of an open request, with its recent uses and registrations. Does not check access.

@@ -45,6 +45,7 @@ pub async fn supplement(
         let losses = losses(&state, point, search, page);
         (losses, state.first_day_of_key_users(0), abrupt_stops(&state, point, search))
     };
+    gaps.extend(dropped_history(&State(&*ctx.replica().state()), search));
     if let Some(lag_ms) = point.now.ahead_ms.filter(|lag_ms| *lag_ms > NOTABLE_LAG_MS) {
         let lag = duration::format(lag_ms / 1_000);
         gaps.push(format!(
@@ -131,6 +132,16 @@ fn losses(
 
     losses.retain(|(until_ms, _)| *until_ms > search.from_ms);
     losses
+}
+
+fn dropped_history(state: &State<'_>, search: &AuditSearchQuery) -> Option<String> {
+    let purge = state.tombstone(search.key?.0).filter(|it| it.drops_history())?;
+    let is_searched = search.instance().is_none_or(|instance| instance == purge.instance);
+
+    is_searched.then(|| {
+        let at = second(purge.purged_at_ms);
+        format!("The purge of this key at {at} dropped its earlier records, as its deletion policy required.")
+    })
 }
 
 /// A node that was counting when it stopped may also have lost power.

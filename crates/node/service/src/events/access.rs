@@ -50,6 +50,10 @@ pub(super) fn outcome(
             .fact("description", request.description.clone())
             .fact("requested_by", request.requested_by);
     said.details = super::mail::prefixed("Command:  ", &" ".repeat(10), &request.description);
+    if !request.closing_reason.is_empty() {
+        said.details +=
+            &super::mail::prefixed("Reason:   ", &" ".repeat(10), &request.closing_reason);
+    }
     said
 }
 

@@ -215,7 +215,8 @@ impl ClusterHealth {
         let help = "Number of keys that have reached 90% of their version limit";
         now.show("keys_near_version_limit", help, near_limit);
         let open = metrics.approvals.lock().scan_next_page(|after| {
-            let ids = state.recent_approvals().into_iter().filter(|id| Some(*id) > after);
+            let view = self.ctx.view.load();
+            let ids = conclave_core::approvals::listing::unclosed(&view, after);
             let requests = ids.filter_map(|id| state.approval(id)).take(PAGE);
             let now_ms = time.approvals_ms();
             requests.map(|it| (it.id, !it.state_at(&state, now_ms).is_over())).collect()

@@ -6,7 +6,7 @@ use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ViewAndTime};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::{KeySelector, PrincipalSelector, SubjectSelector};
-use crate::approvals::confirmation;
+use crate::approvals::{confirmation, preview};
 use crate::error::{ApiError, advice};
 use crate::limits::PREPARE_ATTEMPTS;
 use conclave_core::access::roles::Action;
@@ -396,6 +396,18 @@ impl MutationPipeline {
         if let Some(dry_run) = &call.options().dry_run {
             return Box::pin(self.execute_dry(dry_run, call, &caller, &command)).await;
         }
+        let mut accepted = call.accepted;
+        if let Some(user) = &call.options().confirmation {
+            let asked = preview::confirm(&self.ctx, call, user, idempotency, (&caller, &command));
+            match Box::pin(asked).await? {
+                Ok(confirmed) => accepted = confirmed,
+                Err(refusal) => {
+                    let (index, outcome) =
+                        (self.ctx.view.load().index(), Outcome::Refused(refusal));
+                    return Ok(Applied { index, replayed: false, outcome });
+                }
+            }
+        }
         if call.confirms_first {
             Box::pin(confirmation::check(&self.ctx, call, idempotency, &caller, &command)).await?;
         }
@@ -414,8 +426,7 @@ impl MutationPipeline {
             source: call.peer.address(),
             reason: self.reason(call),
             client_request: client_request(call, request),
-            accepted: call
-                .accepted
+            accepted: accepted
                 .stored()
                 .filter(|_| self.ctx.view.load().feature_level() >= feature_levels::SAFE_DEFAULTS),
         };

@@ -190,6 +190,7 @@ impl<'a> Change<'a> {
             approval: self.value(evidence::APPROVAL),
             signed: !signers.is_empty(),
             requester_signed: signers.contains(&self.record.principal),
+            passkey_signers: evidence::passkey_signers(self.facts).iter().map(|id| id.0).collect(),
             reason: self.reason(),
             details: details.map(|(name, value)| (name.clone(), value.clone())).collect(),
         }

@@ -255,6 +255,7 @@ impl From<Setting> for PolicyState {
             role: role.to_string(),
             signed: signing.is_required(),
             security_keys: signing.needs_security_key(),
+            passkeys: signing.allows_passkeys(),
             groups: groups.into_iter().flatten().collect(),
             request_life_s: life_ms / 1_000,
         }

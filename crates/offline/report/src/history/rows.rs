@@ -63,6 +63,9 @@ pub struct Action {
     pub signed: bool,
     /// Whether the requester signed too.
     pub requester_signed: bool,
+    /// Those who signed with a passkey, and so trusted a node to show what they signed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub passkey_signers: Vec<Uuid>,
     /// The requester's reason. This is a user's text.
     pub reason: Option<String>,
     /// The record's other facts, such as `role` and `principal`. They can contain users' text.
@@ -209,6 +212,9 @@ pub enum PolicyState {
         signed: bool,
         /// Whether they must be signed with security keys.
         security_keys: bool,
+        /// Whether passkeys can sign them.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        passkeys: bool,
         /// The groups that must each supply an approver.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         groups: Vec<String>,

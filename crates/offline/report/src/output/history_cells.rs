@@ -133,11 +133,13 @@ fn policy(row: &PolicySpan, names: &Names, period: &Selection, notes_unsigned: b
             role,
             signed,
             security_keys,
+            passkeys,
             groups,
             request_life_s,
         } => {
             let verb = match (signed, security_keys) {
                 (_, true) => "sign with security keys",
+                (true, false) if *passkeys => "sign with keys or passkeys",
                 (true, false) => "sign",
                 (false, false) => "approve",
             };
@@ -305,8 +307,12 @@ fn requester(action: &Action, names: &Names) -> Cell {
 fn approvers(action: &Action, names: &Names) -> Vec<String> {
     let custodians = action.by_custodians.then(|| "The custodians".to_owned());
     let signer = action.requester.filter(|_| action.requester_signed);
-    let requester = signer.map(|id| format!("{} (requester)", names.name(id)));
-    let others = action.approvers.iter().map(|id| names.name(*id));
+    let name = |id| match action.passkey_signers.contains(&id) {
+        true => format!("{} with a passkey", names.name(id)),
+        false => names.name(id),
+    };
+    let requester = signer.map(|id| format!("{} (requester)", name(id)));
+    let others = action.approvers.iter().map(|id| name(*id));
 
     requester.into_iter().chain(others).chain(custodians).collect()
 }

@@ -14,6 +14,8 @@ pub struct Signers {
     pub names: Vec<String>,
     /// Those who have used a security key.
     pub with_security_keys: Vec<String>,
+    /// Those who have used a passkey, and so have trusted a node to show what they signed.
+    pub with_passkeys: Vec<String>,
 }
 
 /// Why signatures do not approve a statement.
@@ -66,10 +68,13 @@ pub fn verify(
         return Err(SignatureError::TooFew { signed: names.len(), needed });
     }
 
-    signers.retain(|key, _| key.is_security_key());
-    let with_security_keys: BTreeSet<&String> = signers.into_values().collect();
+    let with = |has_kind: fn(&SigningKey) -> bool| {
+        let names = signers.iter().filter(|(key, _)| has_kind(key)).map(|(_, name)| *name);
+        names.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    };
     Ok(Signers {
         names: names.into_iter().cloned().collect(),
-        with_security_keys: with_security_keys.into_iter().cloned().collect(),
+        with_security_keys: with(SigningKey::is_security_key),
+        with_passkeys: with(SigningKey::is_passkey),
     })
 }

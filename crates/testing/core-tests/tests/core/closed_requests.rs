@@ -18,7 +18,8 @@ use uuid::Uuid;
 #[test]
 fn closed_requests_stay_for_thirty_days_although_newer_ones_follow() {
     let (mut script, [executed, void]) = with_displaced_requests(COMPLETE_RECORDS);
-    assert_eq!(script.machine.state().recent_approvals().len(), APPROVALS_PER_PRINCIPAL);
+    let all = script.machine.state().approvals(None, usize::MAX);
+    assert_eq!(all.iter().filter(|it| it.archived.is_none()).count(), APPROVALS_PER_PRINCIPAL);
 
     script.wait_ms(APPROVAL_KEPT_MS - DAY);
     script.tick();

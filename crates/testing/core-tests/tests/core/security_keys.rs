@@ -246,7 +246,7 @@ pub fn guarded(scope: Scope, preset: ApprovalPreset) -> ScriptedCluster {
 }
 
 pub fn key_of(signer: SshSigner) -> SigningKey {
-    SigningKey::from_ssh(&signer.public()).unwrap()
+    SigningKey::from_ssh(&signer.public(), None).unwrap()
 }
 
 pub fn register(name: &str, signer: SshSigner) -> Command {

@@ -1,6 +1,6 @@
 //! The web console. JSON is disabled throughout, because the console must not depend on it.
 
-use crate::protocols::browser::Browser;
+use crate::protocols::browser::{Browser, confirmation};
 use crate::protocols::fixture::Node;
 use conclave_api::testing::{DAY, SlowEraser, TestCaller, request_id};
 use conclave_console::{Console, ConsoleTlsMode};
@@ -15,6 +15,11 @@ async fn node() -> Node {
 
 async fn state(node: &Node, key: &str) -> KeyState {
     node.admin.look(key).await.unwrap().state()
+}
+
+/// Returns the fields that confirm a form without any of its own.
+async fn confirmed(browser: &Browser<'_>, path: &str) -> String {
+    confirmation(&browser.preview(path, &[]).await, &[]).unwrap().1
 }
 
 #[tokio::test]
@@ -76,12 +81,12 @@ async fn a_session_ends_with_sign_out_and_with_time() {
     let first = Browser::signed_in(&node, &node.admin).await;
     let second = Browser::signed_in(&node, &node.admin).await;
     first.submit("/sign-out", &[]).await.is(303);
-    let over = "/console/sign-in?to=%2Fconsole&said=session-over";
-    assert_eq!(first.get("").await.header("location"), over);
+    let over = "Your session has ended.";
+    first.get("").await.is(401).has(over).has("<h1>Sign in</h1>");
     second.get("").await.is(200);
     node.cluster.clock.advance_ms(DAY);
-    let reply = second.get("").await;
-    assert_eq!(reply.header("location"), over);
+    let reply = second.get("/audit/records.csv").await.is(401).has(over);
+    assert_eq!(reply.header("content-disposition"), "");
     assert!(reply.header("set-cookie").ends_with("Max-Age=0"));
 }
 
@@ -90,7 +95,7 @@ async fn a_form_from_another_origin_or_session_changes_nothing() {
     let node = node().await;
     node.admin.key("orders").await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let form = browser.form(&[("name", "orders")]).await;
+    let form = confirmed(&browser, "/keys/orders/disable").await;
     let post = || Request::post("/console/keys/orders/disable").header("host", "node1");
     for request in [
         post(),
@@ -123,15 +128,14 @@ async fn every_page_renders_with_the_security_headers() {
         ("/keys", &format!("{id}\">orders</a> <span class=\"by\">also sales</span>")),
         ("/keys?search=none", "No keys match"),
         ("/keys/new", "New key in instance default"),
-        ("/keys/orders", "<button>Rotate</button>"),
-        ("/keys/orders/delete", "Type <code>orders</code> to confirm"),
+        ("/keys/orders", "<button>Rotate…</button>"),
         ("/approvals", "No requests need your approval"),
         ("/instances", "state=any\">1 key</a>"),
         ("/instances/default", "Grace period"),
         ("/access/grant", "value=\"instance:default\""),
-        ("/audit?who=admin", "records.jsonl?who=admin"),
+        ("/audit?who=admin", "value=\"admin\""),
         ("/cluster", "node1:7400"),
-        ("/cluster/seal", "<h1>Seal test</h1>"),
+        ("/passkeys", "must set <code>console.url</code>"),
     ] {
         let page = browser.get(path).await.is(200).has(text);
         assert!(page.header("content-security-policy").starts_with("default-src 'none'"));
@@ -181,11 +185,12 @@ async fn text_from_users_is_escaped() {
     let key = |alias| [("instance", "default"), ("alias", alias), ("description", text)];
     for page in [
         browser.complete("/keys/new", &key("orders")).await,
+        browser.preview("/keys/new", &key("sales")).await,
         browser.submit("/keys/new", &key(text)).await.is(400),
         browser
             .submit("/access/grant", &[("do", "bind"), ("subject", text), ("scope", text)])
             .await,
-        browser.get(&format!("/access/grant?back={query}")).await,
+        browser.get(&format!("/access/grant?then={query}")).await,
         browser.get(&format!("/access?search={query}")).await,
         browser.submit("/access/new-principal", &[("name", text)]).await,
         browser.get("/keys").await,
@@ -196,42 +201,12 @@ async fn text_from_users_is_escaped() {
     }
 }
 
-#[tokio::test]
-async fn disabling_a_key_needs_its_name() {
-    let node = node().await;
-    node.admin.key("orders").await;
-    let browser = Browser::signed_in(&node, &node.admin).await;
-    let path = "/keys/orders/disable";
-    browser
-        .submit(path, &[("name", "order")])
-        .await
-        .is(400)
-        .has("does not match")
-        .has("<h1>Disable");
-    assert_eq!(state(&node, "orders").await, KeyState::Enabled);
-    browser.complete(path, &[("name", "orders")]).await.has("The key was disabled.");
-    assert_eq!(state(&node, "orders").await, KeyState::Disabled);
-}
-
-#[tokio::test]
-async fn a_form_that_is_sent_twice_takes_effect_once() {
-    let node = node().await;
-    node.admin.key("orders").await;
-    let browser = Browser::signed_in(&node, &node.admin).await;
-    let form = browser.form(&[]).await;
-    for said in ["rotated", "before"] {
-        let reply = browser.post("/keys/orders/rotate", &form).await;
-        assert_eq!(reply.header("location"), format!("/console/keys/orders?said={said}"));
-    }
-    assert_eq!(node.admin.look("orders").await.unwrap().primary_version, 2);
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_form_is_held_through_an_election_and_takes_effect_once() {
     let node = node().await;
     node.admin.key("orders").await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let form = browser.form(&[]).await;
+    let form = confirmed(&browser, "/keys/orders/rotate").await;
     node.start_election();
     node.lose_next_response();
     browser.post("/keys/orders/rotate", &form).await.is(303);
@@ -251,7 +226,8 @@ async fn without_a_quorum_a_form_and_its_error_page_wait_only_once() {
     let node = node().await;
     node.admin.key("orders").await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let (form, start) = (browser.form(&[]).await, tokio::time::Instant::now());
+    let (form, start) =
+        (confirmed(&browser, "/keys/orders/rotate").await, tokio::time::Instant::now());
     node.cluster.quorum.store(false, Ordering::SeqCst);
     browser.post("/keys/orders/rotate", &form).await.is(503);
     assert_eq!(start.elapsed().as_secs(), 15);
@@ -265,10 +241,8 @@ async fn a_guarded_action_waits_for_a_second_person() {
     let bob = Browser::signed_in(&node, &node.admin.colleague("bob", "Manager").await).await;
     node.admin.guard("DisableKey").await;
     ann.get("/keys/orders").await.has("requires 2 approvals");
-    let asked =
-        ann.submit("/keys/orders/disable", &[("name", "orders"), ("reason", "leaked")]).await;
+    let asked = ann.submit("/keys/orders/disable", &[("reason", "leaked")]).await;
     let path = asked.header("location").strip_prefix("/console").unwrap();
-    let path = path.strip_suffix("?said=waits").unwrap();
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);
     bob.get("/approvals").await.has(path).has("requested by ann").has("1 of 2 approvals");
     bob.complete(path, &[("do", "approve")]).await.has("leaked").has("<li>bob ");
@@ -310,12 +284,15 @@ async fn an_approver_sees_what_cannot_be_undone_and_types_the_name() {
     let page = bob.get(&delete).await.is(200).has("What cannot be undone");
     let page = page
         .has("the key cannot be restored: data encrypted with it can never be decrypted again.");
-    page.has("Type <code>orders</code> to confirm").lacks("class=\"main\" name=\"do\"");
-    for name in ["", "bills"] {
-        bob.submit(&delete, &[("do", "approve"), ("name", name)]).await.is(400).has("Type orders");
+    page.has("Type <code>shop/orders</code> to confirm").has("The key stops working");
+    for name in ["", "orders"] {
+        bob.submit(&delete, &[("do", "approve"), ("typed", name)])
+            .await
+            .is(400)
+            .has("Type shop/orders");
     }
     assert_eq!(state(&node, &key).await, KeyState::Enabled);
-    let confirmed = [("do", "approve"), ("name", "orders")];
+    let confirmed = [("do", "approve"), ("typed", "shop/orders")];
     bob.complete(&delete, &confirmed).await.has("Approved and executed").lacks("cannot be undone");
     assert_eq!(state(&node, &key).await, KeyState::PendingDeletion);
 
@@ -324,7 +301,9 @@ async fn an_approver_sees_what_cannot_be_undone_and_types_the_name() {
     bob.get(&delete_now)
         .await
         .has("destroyed immediately. Once destroyed, the key cannot be restored");
-    bob.complete(&delete_now, &[("do", "reject")]).await.has("Request status: rejected");
+    bob.submit(&delete_now, &[("do", "reject")]).await.is(400).has("why you reject");
+    let rejected = bob.complete(&delete_now, &[("do", "reject"), ("reason", "too early")]).await;
+    rejected.has("Rejected by bob: <q><bdi>too early</bdi></q>");
 }
 
 #[tokio::test]
@@ -396,7 +375,7 @@ async fn a_reader_is_offered_and_permitted_no_change() {
     browser.get("/keys/orders").await.is(200).lacks("/disable");
     browser.get("/access").await.is(403).has("Request failed");
     browser.get("/audit/records.jsonl").await.is(403);
-    browser.submit("/keys/orders/disable", &[("name", "orders")]).await.is(403);
+    browser.submit("/keys/orders/disable", &[]).await.is(403);
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);
 }
 
@@ -438,9 +417,13 @@ async fn the_cluster_page_shows_who_holds_the_shares_and_who_is_still_needed() {
 async fn sealing_ends_the_session_and_replaces_the_sign_in_page() {
     let node = node().await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let page = browser.complete("/cluster/seal", &[("name", "test")]).await;
-    page.has("<h1>The cluster is sealed</h1>").has("requires 3 custodians").lacks("name=\"token\"");
-    assert!(browser.get("/keys").await.is(303).header("location").starts_with("/console/sign-in"));
+    browser.submit("/cluster/seal", &[]).await.is(303);
+
+    for page in [browser.get("/keys").await.is(503), Browser::new(&node).get("/sign-in").await] {
+        page.has("<h1>The cluster is sealed</h1>")
+            .has("requires 3 custodians")
+            .lacks("name=\"token\"");
+    }
 }
 
 #[tokio::test]
@@ -475,15 +458,19 @@ async fn incomplete_usage_counts_never_read_as_no_use() {
         ("/keys/orders", "No uses recorded", "Whether this key was used is unknown."),
         ("/keys/orders/disable", "No use of the key", "was used in the last 30 days is unknown."),
     ];
+    let open = async |page: &str| match page.ends_with("disable") {
+        true => browser.preview(page, &[]).await,
+        false => browser.get(page).await,
+    };
     for (page, unused, _) in pages {
-        browser.get(page).await.is(200).has(unused).lacks(warning);
+        open(page).await.is(200).has(unused).lacks(warning);
     }
     let shared = node.cluster.nodes[0].shared();
     shared.ctx.tally.set_capacity(0);
     node.admin.encrypt_bytes("orders", b"plain").await.unwrap();
     assert!(shared.reporter.report_all().await);
     for (page, unused, unknown) in pages {
-        browser.get(page).await.is(200).lacks(unused).has(warning).has(unknown);
+        open(page).await.is(200).lacks(unused).has(warning).has(unknown);
     }
     browser.get("/keys/orders").await.has("<dt>Last used</dt><dd>unknown</dd>");
     browser.get("/keys").await.has(">not recorded<");
@@ -571,7 +558,7 @@ async fn a_narrow_role_is_offered_only_its_own_uses_and_browses_without_refusals
         ">Sign<",
         ">Verify<",
         ">public key<",
-        ">Rotate<",
+        ">Rotate…<",
     ];
     for (role, expected) in [
         ("Viewer", &[][..]),
@@ -580,7 +567,7 @@ async fn a_narrow_role_is_offered_only_its_own_uses_and_browses_without_refusals
         ("Rewrapper", &[]),
         ("Signer", &["Sign or verify…", ">Sign<"]),
         ("Verifier", &["Sign or verify…", ">Verify<", ">public key<"]),
-        ("Rotator", &[">Rotate<"]),
+        ("Rotator", &[">Rotate…<"]),
     ] {
         let user = node.admin.colleague_in("instance:default", &role.to_lowercase(), role).await;
         let browser = Browser::signed_in(&node, &user).await;
@@ -589,7 +576,7 @@ async fn a_narrow_role_is_offered_only_its_own_uses_and_browses_without_refusals
         browser.get("/keys").await.is(200).has("orders");
         let mut text = String::new();
         for page in &pages {
-            text += browser.get(page).await.is(200).text();
+            text += browser.get(page).await.text();
         }
         let offered: Vec<_> = offers.into_iter().filter(|it| text.contains(it)).collect();
         assert_eq!((&offered[..], node.refusals.take().len()), (expected, 0), "{role}");
@@ -609,7 +596,7 @@ async fn the_access_page_narrows_a_role_by_action_and_context() {
     let form = |only, context| {
         [
             ("do", "bind"),
-            ("back", "/console/access/roles"),
+            ("then", "/console/access/roles"),
             ("subject", "app"),
             ("role", "Reader"),
             ("scope", "instance:default"),
@@ -628,8 +615,9 @@ async fn the_access_page_narrows_a_role_by_action_and_context() {
             .has(problem);
         assert!(app.encrypt_bytes(&key, b"hello").await.is_err());
     }
-    let page =
-        browser.complete("/access/grant", &form("Encrypt, GetKey", "tenant=a\r\nregion=e=u")).await;
+    let page = browser
+        .complete("/access/grant", &form("Encrypt, GetKey", "tenant = a\r\nregion=e=u"))
+        .await;
     page.has("only Encrypt, GetKey").has("<code>region=e=u</code> <code>tenant=a</code>");
 
     let (user, page) = (Browser::signed_in(&node, &app).await, format!("/keys/{key}/encrypt"));
@@ -719,12 +707,8 @@ async fn a_description_from_the_aws_api_is_shown_safely_and_survives_an_edit_of_
     // A browser removes the line breaks from a text field, but not from a hidden one.
     let shown = value("description").replace(['\r', '\n'], "");
     let before = value("description_before");
-    let fields = [
-        ("do", "texts"),
-        ("description", &shown),
-        ("description_before", before),
-        ("labels", "a=b"),
-    ];
+    let fields =
+        [("description", shown.as_str()), ("description_before", before), ("labels", "a=b")];
     browser.submit(&path, &fields).await.is(303);
     let changed = node.admin.look(key).await.unwrap();
     assert_eq!((changed.description, changed.labels.len()), (text, 1));
@@ -738,62 +722,11 @@ async fn a_suspension_reaches_a_running_session() {
     let ann = Browser::signed_in(&node, &node.admin.colleague("ann", "Manager").await).await;
     let page = "/access/principal?principal=ann";
 
-    admin.complete(page, &[("do", "suspend")]).await.has(">Suspended<").has("Resume principal");
+    admin.complete(page, &[("do", "suspend")]).await.has(">Suspended<").has("Resume…");
     ann.get("").await.is(200).has("Your principal is suspended");
     ann.get("/approvals").await.is(200);
-    ann.submit("/keys/orders/disable", &[("name", "orders")]).await.is(403);
+    ann.submit("/keys/orders/disable", &[]).await.is(403);
 
     admin.complete(page, &[("do", "resume")]).await.lacks(">Suspended<");
     ann.get("/keys/orders").await.is(200).lacks("Your principal is suspended");
-}
-
-#[tokio::test]
-async fn a_change_that_leaves_too_few_approvers_is_confirmed_first() {
-    let node = node().await;
-    let ann = node.admin.colleague("ann", "Manager").await;
-    node.admin.guard("DeleteKey").await;
-    let admin = Browser::signed_in(&node, &node.admin).await;
-    let page = "/access/disable?principal=ann";
-
-    let question = admin.submit(page, &[("name", "ann")]).await.has("needs 2 and will have 1");
-    question.has("name=\"name\" value=\"ann\"").has("name=\"accept_consequences\"");
-    ann.key("orders").await;
-
-    admin
-        .complete(page, &[("name", "ann"), ("accept_consequences", "lockout")])
-        .await
-        .has(">Disabled<");
-}
-
-#[tokio::test]
-async fn an_irreversible_change_is_confirmed_once() {
-    let node = node().await;
-    node.admin.colleague("ann", "Reader").await;
-    node.admin.key("orders").await;
-    let admin = Browser::signed_in(&node, &node.admin).await;
-
-    let form =
-        [("do", "expiry"), ("expires", "2090-03-01"), ("accept_consequences", "irreversible")];
-    admin.submit("/keys/orders/edit", &form[..2]).await.has("can never encrypt or sign again");
-    admin.get("/keys/orders").await.lacks("2090-03");
-    admin.complete("/keys/orders/edit", &form).await.has("2090-03");
-
-    // Typing the name is the confirmation.
-    admin.complete("/access/disable?principal=ann", &[("name", "ann")]).await.has(">Disabled<");
-}
-
-#[tokio::test]
-async fn a_consequence_is_accepted_by_name_and_advice_names_no_call() {
-    let node = node().await;
-    node.admin.key_of("aes-256-siv").await.unwrap();
-    let admin = Browser::signed_in(&node, &node.admin).await;
-    let rotate = "/keys/aes-256-siv/rotate";
-
-    admin.submit(rotate, &[]).await.has("miss its stored rows").has("value=\"missed-rows\"");
-    let refused = admin.submit(rotate, &[("accept_consequences", "wider-access")]).await;
-    refused.has("miss its stored rows").lacks("`accepting`");
-    assert_eq!(node.admin.look("aes-256-siv").await.unwrap().primary_version, 1);
-
-    admin.complete(rotate, &[("accept_consequences", "missed-rows")]).await;
-    assert_eq!(node.admin.look("aes-256-siv").await.unwrap().primary_version, 2);
 }

@@ -95,7 +95,7 @@ async fn selected_keys_are_disabled_only_as_confirmed_and_permitted() {
     page.has("shop/visible: your roles").has(&format!("name=\"keys\" value=\"{own}\""));
 
     let keys = format!("{own},{visible},{hidden}");
-    let form = |typed| [("do", "disable"), ("keys", keys.as_str()), ("name", typed)];
+    let form = |typed| [("do", "disable"), ("keys", keys.as_str()), ("typed", typed)];
     browser.submit(SELECTED, &form("yes")).await.is(400).has("does not match");
     assert_eq!(node.admin.look(&own).await.unwrap().state(), KeyState::Enabled);
 
@@ -115,8 +115,9 @@ async fn a_form_that_is_submitted_twice_rotates_each_key_once() {
     let browser = Browser::signed_in(&node, &node.admin).await;
 
     let form = browser.form(&[("do", "rotate"), ("keys", &keys.join(","))]).await;
-    browser.post(SELECTED, &form).await.is(200).has("Changed: 3 of 3.");
-    browser.post(SELECTED, &form).await.is(200).has("Changed: 0 of 3.").has("already changed");
+    for _ in 0..2 {
+        browser.post(SELECTED, &form).await.is(200).has("Changed: 3 of 3.").has("version 2");
+    }
 
     for key in keys {
         assert_eq!(node.admin.look(&key).await.unwrap().primary_version, 2);
@@ -131,12 +132,14 @@ async fn selected_keys_share_one_approval_request_in_each_instance() {
     let ann = Browser::signed_in(&node, &node.admin.colleague("ann", "Manager").await).await;
     node.admin.guard("RotateKey").await;
 
-    ann.get(&format!("{SELECTED}?do=rotate&key={}", keys[0])).await.has("Requires 2 approvals");
+    ann.get(&format!("{SELECTED}?do=rotate&key={}", keys[0]))
+        .await
+        .has("Waits for 1 more approval");
     let in_shop = keys[1..].join(",");
     let form = [("do", "rotate"), ("keys", &in_shop), ("reason", "yearly")];
     ann.complete(SELECTED, &form).await.has("Rotate 2 keys in").has("yearly");
     let page = ann.submit(SELECTED, &[("do", "rotate"), ("keys", &keys.join(","))]).await;
-    page.is(200).has("Changed: 0 of 3. Waiting for approval: 3.");
+    page.is(200).has("Changed: 0 of 3. Approval requested: 3.");
 
     let requests = node.admin.list_approvals(Default::default()).await.unwrap().approvals;
     assert_eq!(requests.len(), 2);
@@ -160,5 +163,4 @@ async fn the_audit_list_and_its_export_are_filtered_by_outcome() {
         browser.get(&format!("{path}?outcome=ok")).await.has("default/accepted").lacks("KEY_STATE");
         browser.get(&format!("{path}?outcome=denied")).await.has("use one of ok, refused, failed");
     }
-    browser.get("/audit?outcome=refused").await.has("records.csv?outcome=refused");
 }

@@ -129,7 +129,7 @@ async fn a_principal_is_created_only_with_the_users_own_lasting_credential() {
     let form = |token| [("name", "friend"), ("token", token)];
     for (token, status) in [("", 401), ("wrong", 401), (other.secret(), 403), (&session[..], 403)] {
         let page = browser.submit("/access/new-principal", &form(token)).await.is(status);
-        page.has("<h1>New principal</h1>").lacks(other.secret()).lacks(&session);
+        page.has("Your token").lacks(other.secret()).lacks(&session);
     }
     browser.get("/access").await.lacks("friend");
     browser.complete("/access/new-principal", &form(node.admin.secret())).await.has("<h1>friend");
@@ -139,19 +139,21 @@ async fn a_principal_is_created_only_with_the_users_own_lasting_credential() {
 async fn the_last_administrator_is_warned_and_nobody_is_offered_their_own_roles() {
     let node = node().await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let (page, warning) = ("/access/disable?principal=admin", "leaves no Administrator");
-    browser.get(page).await.has("your own principal");
-    browser.submit(page, &[("name", "admin")]).await.has(warning);
-    browser.submit(page, &[]).await.is(400).has("Type admin to confirm");
-    let own = browser.get("/access/principal?principal=admin").await.is(200);
-    own.lacks("Remove role").lacks("Add to group").has("This credential is your own");
+    let (page, warning) = ("/access/principal?principal=admin", "leaves no Administrator");
+    browser.preview(page, &[("do", "disable")]).await.has(warning).has("Type <code>admin</code>");
+    browser.get(page).await.is(200).lacks("value=\"unbind\"").lacks("Add to group");
+
     node.admin.colleague("anna", "Administrator").await;
     browser
-        .submit(page, &[("name", "admin")])
+        .preview(page, &[("do", "disable")])
         .await
         .lacks(warning)
         .has("credential that you are using");
-    browser.get("/access/principal?principal=anna").await.has("Remove role").has("Add to group");
+    browser
+        .get("/access/principal?principal=anna")
+        .await
+        .has("value=\"unbind\"")
+        .has("Add to group");
 }
 
 #[tokio::test]
@@ -166,7 +168,7 @@ async fn an_administrator_with_only_an_access_key_does_not_count_as_another() {
     let key = v1::CreateAccessKeyRequest { principal: "robot".into(), ..Default::default() };
     node.admin.create_access_key(key).await.unwrap();
     browser
-        .submit("/access/disable?principal=admin", &[("name", "admin")])
+        .preview("/access/principal?principal=admin", &[("do", "disable")])
         .await
         .has("leaves no Administrator");
 }
@@ -213,7 +215,12 @@ async fn a_credential_that_is_newer_than_a_request_is_offered_no_decision() {
     let newer = Browser::signed_in(&node, &mary.showing(&made.secret)).await;
     newer.get(&page).await.has("must be older than the request").lacks("name=\"do\"");
     let older = Browser::signed_in(&node, &mary).await;
-    older.get(&page).await.has("<h1>Disable key: orders</h1>").has("value=\"approve\"");
+    older.get(&page).await.has("Disable key orders").has("value=\"approve\"");
+
+    for list in ["", "/approvals"] {
+        newer.get(list).await.has("none that you can decide on").has("need another credential");
+        older.get(list).await.has(&page).lacks("need another credential");
+    }
 }
 
 #[tokio::test]
@@ -269,7 +276,6 @@ async fn the_policy_form_keeps_a_grant_of_several_signatures() {
     let fields = [
         ("do", "set"),
         ("scope", &scope),
-        ("name", "ed25519"),
         ("action-Sign", "yes"),
         ("approvers", "2"),
         ("life", "1d"),
@@ -279,4 +285,67 @@ async fn the_policy_form_keeps_a_grant_of_several_signatures() {
     let requests = node.admin.list_approvals(v1::ListApprovalsRequest::default()).await.unwrap();
     let description = &requests.approvals[0].description;
     assert!(description.contains("up to 3 signatures"), "{description}");
+}
+
+#[tokio::test]
+async fn an_auditor_gets_no_form() {
+    let node = node().await;
+    let auditor = colleague(&node, "cluster", "Auditor").await;
+
+    for page in ["/keys/new", "/new-instance", "/access/new-principal", "/access/grant"] {
+        auditor.get(page).await.is(403).has("Your roles do not permit").lacks("<label");
+    }
+    for page in
+        ["/cluster/seal", "/policies/remove?scope=cluster", "/access/principal?principal=admin"]
+    {
+        assert_eq!(
+            auditor.get(page).await.text().matches("<button").count(),
+            1,
+            "only Sign out: {page}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_confirmation_names_no_key_to_a_role_that_sees_no_names() {
+    let node = node().await;
+    let zero = Some(0);
+    let policy = v1::PolicyChange { grace_s: zero, purge_floor_s: zero, ..Default::default() };
+    node.admin.instance("shop", policy).await;
+    let key = node.admin.in_instance("shop").key("orders").await;
+    node.admin.delete(&key, false).await.unwrap();
+
+    let page = colleague(&node, "cluster", "KeyPurge")
+        .await
+        .preview(&format!("/keys/{key}/purge"), &[])
+        .await;
+    page.has(&format!("Type <code>{key}</code>")).lacks("orders");
+}
+
+#[tokio::test]
+async fn a_lead_runs_the_services_of_the_team_and_reads_its_audit_log() {
+    let node = node().await;
+    node.admin.instance("shop", v1::PolicyChange::default()).await;
+    node.admin.in_instance("shop").key("cards").await;
+    node.admin.key("payroll").await;
+    let tina = node.admin.colleague_in("instance:shop", "tina", "Administrator").await;
+    let lead = Browser::signed_in(&node, &tina).await;
+
+    let new = [("name", "shop/checkout"), ("token", tina.secret())];
+    lead.complete("/access/new-principal", &new).await.has("<h1>shop/checkout").lacks("Groups");
+    let token = tina.token("shop/checkout", 3_600).await.unwrap().token.unwrap().id;
+    node.cluster.clock.advance_ms(1_000);
+
+    node.refusals.take();
+    lead.get("/instances/shop").await.has(">Services<").has("/console/audit?instance=shop");
+    lead.get(&format!("/access?search={token}")).await.has("<h1>Services").has("shop/checkout");
+    lead.get("/access/tokens?search=checkout").await.has(&token).has("value=\"revoke\"");
+    lead.get("/access/tokens?search=other").await.lacks(&token);
+    for path in ["/audit", "/audit/records.csv"] {
+        lead.get(path).await.is(200).has("shop/cards").lacks("payroll");
+    }
+    assert_eq!(node.refusals.take().len(), 0);
+
+    let revocation = [("do", "revoke"), ("credential", &token), ("back", "/console/access/tokens")];
+    lead.complete("/access/tokens", &revocation).await.lacks(&token);
 }

@@ -78,8 +78,8 @@ const CASES: &[(&str, Expected)] = &[
     ("/console/audit?before=yesterday", Refuses("before: ")),
     ("/console/audit/records.csv?principal=admin", Refuses("principal: ")),
     ("/console/audit/report.json?key=apples", Refuses("key: ")),
-    ("/console/access/tokens?search=admin", Refuses("search: ")),
-    ("/console/approvals?state=open", Refuses("state: ")),
+    ("/console/access/tokens?principal=admin", Refuses("principal: ")),
+    ("/console/approvals?state=closed", Refuses("state: ")),
 ];
 
 struct Clients<'a> {

@@ -125,6 +125,7 @@ fn targets(call: &str, field: &str) -> &'static [&'static str] {
 }
 
 const PAGES: &str = "/console /console/keys /console/keys?instance=$TEAM /console/keys/$KEY_ID /console/approvals \
+    /console/approvals?state=any /console/approvals?state=any&key=$KEY_ID /console/approvals?requester=$TEAM/app \
     /console/approvals/$REQUEST /console/instances /console/instances/$TEAM /console/access /console/access/roles \
     /console/access/tokens /console/access/grant /console/access/principal?principal=$TEAM/app /console/policies /console/audit \
     /console/audit?who=$TEAM/app /console/audit?key=$KEY_ID /console/audit/records.jsonl /console/audit/report.json \

@@ -7,6 +7,7 @@ use conclave_core::approvals::signing::SigningRule;
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::{codec, v1};
 use conclave_report::history::PolicyState;
+use conclave_testkit::passkey::Passkey;
 use conclave_testkit::signing;
 use conclave_testkit::ssh_signer::SshSigner;
 use data_encoding::HEXLOWER;
@@ -64,7 +65,12 @@ impl Site {
     /// Gives the staff their signing keys. An instance's policy would have to accept later ones.
     pub(super) async fn add_signing_keys(&mut self, admin: &SimApiClient) -> Result<(), String> {
         for name in SIGNERS {
-            for key in [signing::public(key_number(name)).to_vec(), security_key(name).public()] {
+            let number = key_number(name);
+            for key in [
+                signing::public(number).to_vec(),
+                security_key(name).public(),
+                Passkey::new(number).public(),
+            ] {
                 let request = v1::AddCredentialRequest {
                     request_id: self.request_id(),
                     principal: name.to_owned(),
@@ -83,6 +89,7 @@ impl Site {
             preset: "dual-control".to_owned(),
             signed: signing.is_required(),
             security_keys: signing.needs_security_key(),
+            passkeys: Some(signing.allows_passkeys()),
             ..Default::default()
         };
         answer(self.client(ADMINISTRATORS[0]).set_approval_policy(1, request).await)?;
@@ -264,6 +271,14 @@ impl Site {
                 return v1::Signature {
                     key: signer.public(),
                     signature: signer.sign(&shown.digest),
+                };
+            }
+
+            if shown.passkeys && self.day.is_multiple_of(2) {
+                let passkey = Passkey::new(key_number(voter.name));
+                return v1::Signature {
+                    key: passkey.public(),
+                    signature: passkey.sign(&shown.digest),
                 };
             }
 

@@ -80,6 +80,7 @@ pub(super) fn preset(name: &str, signing: SigningRule) -> PolicyState {
         role: "Manager".to_owned(),
         signed: signing.is_required(),
         security_keys: signing.needs_security_key(),
+        passkeys: signing.allows_passkeys(),
         groups: Vec::new(),
         request_life_s: 7 * 24 * 3_600,
     }

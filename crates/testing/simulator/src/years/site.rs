@@ -148,7 +148,7 @@ impl Site {
         site.add_signing_keys(&admin.client).await.unwrap();
         site.add_policies(&admin.client).await.unwrap();
         if policy == ClusterPolicy::SignedDualControl {
-            site.set_dual_control(SigningRule::AnyKey).await.unwrap();
+            site.set_dual_control(SigningRule::KeyOrPasskey).await.unwrap();
         }
 
         for node in site.cluster.nodes() {

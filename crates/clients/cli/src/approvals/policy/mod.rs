@@ -90,6 +90,9 @@ pub struct SetArgs {
     /// Like --signed, but accept only signatures from security keys (ecdsa-sk or ed25519-sk). Register those keys first
     #[arg(long)]
     security_keys: bool,
+    /// Like --signed, and also accept passkeys in the console. The node that serves the page chooses what a passkey signs
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    passkeys: Option<bool>,
     /// Also apply an instance's policy to its existing keys; this cannot be undone. To leave them out, pass
     /// --accept uncovered-keys
     #[arg(long)]
@@ -177,8 +180,9 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         let question = ConfirmationPrompt::new(globals.yes, "policy set")?;
         question.ask_with_lockouts("This sets a permanent approval policy.");
     }
-    let is_signed =
-        args.signed || (args.preset.as_deref() == Some("dual-control") && !args.unsigned);
+    let is_signed = args.signed
+        || args.passkeys == Some(true)
+        || (args.preset.as_deref() == Some("dual-control") && !args.unsigned);
     let request = v1::SetApprovalPolicyRequest {
         request_id: globals.request_id(),
         scope: args.scope.clone(),
@@ -196,6 +200,7 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         grant_uses: args.grant_uses.unwrap_or_default(),
         grant_for_s: args.grant_for.unwrap_or_default(),
         exclusive: args.exclusive,
+        passkeys: args.passkeys,
     };
     let answer = client.set_approval_policy(request).await;
     let answer = answer.map_err(|mut error| match (args.security_keys, is_signed) {
@@ -276,6 +281,7 @@ fn policy_json(policy: &v1::ApprovalPolicy) -> Value {
         "ttl_s": policy.life_s,
         "signed": policy.signed,
         "security_keys": policy.security_keys,
+        "passkeys": policy.passkeys,
         "groups": policy.groups,
         "grant": (policy.grant_uses > 0).then(|| json!({"uses": policy.grant_uses, "for_s": policy.grant_for_s})),
         "exclusive": policy.exclusive,
@@ -290,6 +296,7 @@ fn list_text(policies: &[v1::ApprovalPolicy]) -> String {
         let notes = [
             policy.signed.then(|| "signed".to_owned()),
             policy.security_keys.then(|| "security keys".to_owned()),
+            policy.passkeys.then(|| "passkeys".to_owned()),
             (!policy.groups.is_empty())
                 .then(|| format!("one each from {}", policy.groups.join(" and "))),
             policy.exclusive.then(|| "exclusive".to_owned()),
@@ -333,7 +340,7 @@ mod tests {
         assert_eq!(
             policy_json(&policy),
             json!({"scope": "instance:shop", "preset": "dual-delete", "operations": [],
-                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false, "security_keys": false, "groups": [],
+                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false, "security_keys": false, "passkeys": false, "groups": [],
                 "grant": null, "exclusive": false})
         );
         assert_eq!(

@@ -164,7 +164,11 @@ pub(super) async fn run(
 async fn note_requested_rotations(keys: &mut [SelectedKey], client: &Client) -> Result<(), Error> {
     let page = async |cursor| {
         let page = client
-            .list_approvals(v1::ListApprovalsRequest { state: "open".to_owned(), limit: 0, cursor })
+            .list_approvals(v1::ListApprovalsRequest {
+                state: "open".to_owned(),
+                cursor,
+                ..Default::default()
+            })
             .await?;
         Ok((page.approvals, page.next_cursor))
     };

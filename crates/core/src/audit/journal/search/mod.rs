@@ -13,6 +13,7 @@ mod instance_matcher;
 use super::AuditOutcome;
 use super::call_filter::CallFilter;
 use super::{DataPlaneRecord, DecodedDataAuditRecord};
+use crate::approvals::evidence::facts::APPROVAL;
 use crate::audit::attributes::AuditFacts;
 use crate::audit::caller_credential::CallerCredential;
 use crate::audit::model::ANCHOR;
@@ -164,6 +165,9 @@ impl AuditSearchQuery {
     fn wants_call(&self, request: Option<RequestId>, about: Option<&AuditFacts>) -> bool {
         let Some(call) = &self.call else { return true };
         let source = about.and_then(|facts| facts.0.get(AuditFacts::SOURCE)?.parse().ok());
+        // Reports name a change by its approval request.
+        let approval = about.and_then(|facts| facts.0.get(APPROVAL)?.parse().ok().map(RequestId));
+        let request = approval.filter(|id| call.request == Some(*id)).or(request);
         call.wants(request, about.and_then(CallerCredential::of_facts).as_ref())
             && call.wants_source(source)
     }

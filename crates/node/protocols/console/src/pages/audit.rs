@@ -39,8 +39,6 @@ struct AuditLogPage<'a> {
     has_further_filters: bool,
     rows: Vec<AuditRow>,
     older: Option<String>,
-    /// The filter as a query string, for the exports; `None` if it is invalid.
-    export: Option<String>,
     /// The IDs of the nodes that did not respond, and of those with damaged records.
     missing: String,
     damaged: String,
@@ -48,7 +46,7 @@ struct AuditLogPage<'a> {
     gaps: Vec<String>,
     /// The action names offered in the filter form.
     actions: Vec<String>,
-    /// The instances to which a report can be limited.
+    /// The instances to which a search or a report can be limited.
     instances: Vec<String>,
 }
 
@@ -91,12 +89,26 @@ pub(super) async fn filter(
             nanos: (ms.rem_euclid(1_000) * 1_000_000) as i32,
         }),
     };
-    let (caller, key) = key_filter(visit, viewer, given("key")).await?;
+    // `INSTANCE/` stands for all keys of an instance.
+    let (instance, key) = match given("key").trim_start_matches("key:").strip_suffix('/') {
+        Some(instance) => (instance, ""),
+        None => (given("instance"), given("key")),
+    };
+    let teams = viewer.whole_instances(Action::ReadAudit);
+    let instance = match instance {
+        "" if !viewer.may(Action::ReadAudit, Place::Cluster) => {
+            teams.first().copied().unwrap_or_default()
+        }
+        named => named,
+    };
+
+    let (caller, key) = key_filter(visit, viewer, instance, key).await?;
     let request = v1::ListAuditRequest {
         from: fields::time("From", given("from"), now_ms)?,
         before,
         principal: given("who").trim_start_matches("principal:").to_owned(),
         key: key.to_owned(),
+        instance: instance.to_owned(),
         action: given("action").to_owned(),
         credential: given("credential").to_owned(),
         subject: given("subject").to_owned(),
@@ -106,6 +118,17 @@ pub(super) async fn filter(
         ..Default::default()
     };
     Ok((caller, request))
+}
+
+/// Returns the URL of the records with one filter, if the user may read those of `instance`.
+pub(super) fn url_with(viewer: &Viewer, instance: &str, filter: (&str, &str)) -> Option<String> {
+    let within = match viewer.may(Action::ReadAudit, Place::Cluster) {
+        true => "",
+        false => {
+            viewer.whole_instances(Action::ReadAudit).into_iter().find(|it| *it == instance)?
+        }
+    };
+    Some(format!("{ROOT}/audit?{}", query_string(&[filter, ("instance", within)])))
 }
 
 fn verdict(outcome: &str) -> Result<AuditVerdict, PageError> {
@@ -119,17 +142,21 @@ fn verdict(outcome: &str) -> Result<AuditVerdict, PageError> {
     }
 }
 
-/// Reads a key that is given as an ID, as `INSTANCE/ALIAS`, or as an alias that only one instance has. Returns the ID or
+/// Reads a key that is given as an ID, as `INSTANCE/ALIAS`, or as an alias in `instance` or in only one instance. Returns the ID or
 /// the alias, with a caller in the key's instance.
 async fn key_filter<'a>(
     visit: &ConsoleRequest,
     viewer: &Viewer,
+    instance: &str,
     text: &'a str,
 ) -> Result<(InProcessClient, &'a str), ConsoleError> {
     let text = text.trim_start_matches("key:");
     let qualified = text.split_once('/').filter(|it| viewer.instances().any(|name| name == it.0));
     if let Some((instance, alias)) = qualified {
         return Ok((visit.within(instance)?, alias));
+    }
+    if !instance.is_empty() {
+        return Ok((visit.within(instance)?, text));
     }
     let is_alias = !text.is_empty() && Uuid::try_parse(text).is_err();
     if !is_alias || !viewer.may(Action::ReadAudit, Place::Cluster) {
@@ -178,15 +205,12 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let mut frame = PageLayout::new(visit, &viewer, "/audit");
     let (found, start_s) = match search(visit, &viewer).await {
         // The user may read the audit log, so show the error (such as an unknown principal or key) on this page.
-        Err(ConsoleError::Refused(refused)) if frame.may.has("ReadAudit") => {
+        Err(ConsoleError::Refused(refused)) if frame.shows("/audit") => {
             frame.refused = Some(refused);
             Default::default()
         }
         found => found?,
     };
-    let names =
-        ["who", "key", "action", "outcome", "credential", "subject", "request", "from", "until"];
-    let given = query_string(&names.map(|name| (name, visit.query(name))));
     let older = found.looked_back_to.filter(|to| to.seconds > start_s).map(|to| {
         let ms = to.seconds * 1_000 + i64::from(to.nanos / 1_000_000);
         visit.url_with(&[("before", &ms.to_string())])
@@ -194,7 +218,6 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let erased = erased_keys(visit, &viewer, &found.records).await?;
     let ids = |nodes: &[u32]| nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
     Ok(ConsoleResponse::page(&AuditLogPage {
-        export: frame.refused.is_none().then_some(given),
         frame,
         visit,
         has_further_filters: FURTHER_FILTERS.iter().any(|name| !visit.query(name).is_empty()),
@@ -204,7 +227,11 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         damaged: ids(&found.damaged_nodes),
         counts: found.counts,
         gaps: found.gaps,
-        instances: viewer.instances().map(str::to_owned).collect(),
+        instances: viewer
+            .whole_instances(Action::ReadAudit)
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
         actions: actions::names().map(words).collect(),
     }))
 }

@@ -11,6 +11,7 @@ use conclave_proto::{rpc, v1};
 use futures::{StreamExt, stream};
 use http_body::Frame as Part;
 use http_body_util::StreamBody;
+use prost_types::Timestamp;
 use serde_json::json;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
@@ -52,26 +53,28 @@ pub(super) enum ExportFormat {
     JsonLines,
 }
 
-/// Exports all matching records, streamed so that memory use stays bounded.
+/// Exports all matching records, newest first, streamed so that memory use stays bounded.
 pub(super) async fn download(visit: &ConsoleRequest, format: ExportFormat) -> PageResult {
     let (caller, filter) = audit::filter(visit, &Viewer::of(visit).await?, CHUNK_RECORDS).await?;
     // Fetch the first chunk before starting the download, so that a permission error is shown as a page.
-    let request = v1::ReadAuditRequest { filter: Some(filter.clone()), ..Default::default() };
-    let first = caller.call::<rpc::ReadAudit>(request).await?;
+    let first = caller.call::<rpc::ListAudit>(filter.clone()).await?;
+
     let parts = stream::try_unfold(Some(first), move |portion| {
         let (caller, filter) = (caller.clone(), filter.clone());
         async move {
             let Some(portion) = portion else { return Ok(None) };
-            let lines = format.lines(&portion);
-            let next = match portion.is_end {
-                true => None,
-                false => {
-                    let (filter, after) = (Some(filter), portion.next);
-                    let request = v1::ReadAuditRequest { filter, after, ..Default::default() };
-                    Some(caller.call::<rpc::ReadAudit>(request).await?)
-                }
+            let order = |at: &Timestamp| (at.seconds, at.nanos);
+            let start = order(&filter.from.unwrap_or_default());
+
+            let next = match portion.looked_back_to.filter(|to| order(to) > start) {
+                None => None,
+                before => Some(
+                    caller
+                        .call::<rpc::ListAudit>(v1::ListAuditRequest { before, ..filter })
+                        .await?,
+                ),
             };
-            Ok::<_, CallError>(Some((Part::data(Bytes::from(lines)), next)))
+            Ok::<_, CallError>(Some((Part::data(Bytes::from(format.lines(&portion))), next)))
         }
     });
     let (name, kind, header) = match format {
@@ -87,7 +90,7 @@ pub(super) async fn download(visit: &ConsoleRequest, format: ExportFormat) -> Pa
 
 impl ExportFormat {
     /// Returns a line for each record, and one that names the nodes whose records are missing or damaged.
-    fn lines(self, portion: &v1::ReadAuditAnswer) -> String {
+    fn lines(self, portion: &v1::ListAuditAnswer) -> String {
         let line = |record: &v1::AuditRecord| match self {
             Self::Csv => csv_line(COLUMNS.map(|(_, value)| value(record))),
             Self::JsonLines => json_line(record),
@@ -195,7 +198,7 @@ mod tests {
 
     #[test]
     fn both_formats_say_whose_records_are_missing() {
-        let portion = v1::ReadAuditAnswer {
+        let portion = v1::ListAuditAnswer {
             missing_nodes: vec![2, 3],
             damaged_nodes: vec![1],
             ..Default::default()

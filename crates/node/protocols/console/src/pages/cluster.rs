@@ -2,7 +2,7 @@
 
 use super::custodians::CustodianSection;
 use crate::display::{HtmlTime, sentence, span, time};
-use crate::error::{ConsoleError, PageResult};
+use crate::error::PageResult;
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
@@ -29,10 +29,10 @@ struct ClusterPage {
     time: Option<HtmlTime>,
 }
 
-struct NodeRow {
-    id: u32,
-    address: String,
-    state: &'static str,
+pub(super) struct NodeRow {
+    pub(super) id: u32,
+    pub(super) address: String,
+    pub(super) state: &'static str,
     is_silent: bool,
     seal: &'static str,
     /// Number of committed log entries that this node has not applied yet.
@@ -75,7 +75,14 @@ impl HealthSummary {
             ),
             _ => sentence,
         };
-        let is_good = cluster.quorum && silent == 0 && cluster.alarms.is_empty();
+        let is_recovering = status.seal.iter().any(|seal| !seal.recoveries.is_empty());
+        let sentence = match is_recovering {
+            true => format!(
+                "Custodians have started a recovery, which the page Cluster shows. {sentence}"
+            ),
+            false => sentence,
+        };
+        let is_good = cluster.quorum && silent == 0 && cluster.alarms.is_empty() && !is_recovering;
         HealthSummary { is_good, sentence }
     }
 }
@@ -93,6 +100,13 @@ impl AlarmRow {
             }
         };
         alarms.map(alarm).collect()
+    }
+}
+
+impl NodeRow {
+    pub(super) fn all(status: &v1::StatusAnswer) -> Vec<NodeRow> {
+        let newest = status.nodes.iter().filter_map(|node| node.commit_index).max();
+        status.nodes.iter().map(|it| node(it, newest)).collect()
     }
 }
 
@@ -131,7 +145,6 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         true => Some(visit.call::<rpc::GetBackupSchedule>(v1::GetBackupScheduleRequest {}).await?),
         false => None,
     };
-    let newest = status.nodes.iter().filter_map(|node| node.commit_index).max();
     let cluster = status.cluster.clone().unwrap_or_default();
     let seal = status.seal.clone().unwrap_or_default();
     let backups = backups.map(|backups| {
@@ -146,7 +159,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         site_drill: time(cluster.site_drill_at.as_ref()),
         health: HealthSummary::of(&status),
         alarms: AlarmRow::all(&status),
-        nodes: status.nodes.iter().map(|it| node(it, newest)).collect(),
+        nodes: NodeRow::all(&status),
         custodians: CustodianSection::of(&seal),
         seal,
         backups,
@@ -154,30 +167,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     }))
 }
 
-#[derive(Template)]
-#[template(path = "seal.html")]
-struct SealPage {
-    frame: PageLayout,
-    name: String,
-    threshold: u32,
-}
-
-async fn name_and_threshold(visit: &ConsoleRequest) -> Result<(String, u32), ConsoleError> {
-    let status = visit.call::<rpc::Status>(v1::StatusRequest::default()).await?;
-    let threshold = status.seal.map_or(0, |seal| seal.threshold);
-    Ok((status.cluster.unwrap_or_default().name, threshold))
-}
-
-/// Shows the confirmation page for sealing the cluster.
-pub(super) async fn ask(visit: &ConsoleRequest) -> PageResult {
-    let (frame, (name, threshold)) =
-        try_join!(PageLayout::of(visit, "/cluster"), name_and_threshold(visit))?;
-    Ok(ConsoleResponse::page(&SealPage { frame, name, threshold }))
-}
-
 pub(super) async fn seal(visit: &ConsoleRequest) -> PageResult {
-    let (name, _) = name_and_threshold(visit).await?;
-    visit.check_typed_name(&name)?;
     visit.change::<rpc::Seal>(v1::SealRequest::default()).await?;
-    Ok(ConsoleResponse::go(&format!("{ROOT}/sign-in")))
+    Ok(ConsoleResponse::go(&format!("{ROOT}/cluster")))
 }

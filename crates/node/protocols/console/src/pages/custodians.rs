@@ -20,6 +20,10 @@ pub(super) struct ShareRow {
 #[derive(Default)]
 pub(super) struct CeremonyProgress {
     pub(super) title: String,
+    /// The ID that custodians compare with the one from the custodian who has started it; empty if there is none.
+    pub(super) id: String,
+    /// What the custodians run who have not acted yet.
+    pub(super) command: &'static str,
     pub(super) acted: Vec<String>,
     /// How many of `waiting` must still act.
     pub(super) missing: usize,
@@ -65,9 +69,16 @@ impl CustodianSection {
 }
 
 impl CeremonyProgress {
-    fn new(title: &str, roster: &Roster, acted: &[u32], needed: u32) -> Self {
+    fn new(
+        title: &str,
+        command: &'static str,
+        roster: &Roster,
+        acted: &[u32],
+        needed: u32,
+    ) -> Self {
         Self {
             title: title.to_owned(),
+            command,
             acted: labels(roster, |index| acted.contains(index)),
             missing: (needed as usize).saturating_sub(acted.len()),
             waiting: labels(roster, |index| !acted.contains(index)),
@@ -78,8 +89,13 @@ impl CeremonyProgress {
 
 fn unseal(seal: &v1::SealStatus) -> Option<CeremonyProgress> {
     let ceremony = seal.ceremony.as_ref().filter(|ceremony| ceremony.kind == "unseal")?;
-    let progress =
-        CeremonyProgress::new("Unseal", &roster(seal), collected(seal, "unseal"), ceremony.needed);
+    let progress = CeremonyProgress::new(
+        "Unseal",
+        "conclave operator unseal",
+        &roster(seal),
+        collected(seal, "unseal"),
+        ceremony.needed,
+    );
     Some(CeremonyProgress { expires: time(ceremony.expires_at.as_ref()), ..progress })
 }
 
@@ -93,20 +109,33 @@ fn renewal(seal: &v1::SealStatus, renewal: &v1::Renewal) -> CeremonyProgress {
     let progress = if renewal.stage == "proving" {
         CeremonyProgress::new(
             "Rekey: verifying the new shares",
+            "conclave operator rekey prove",
             &new,
             &renewal.proven,
             renewal.shares,
         )
     } else {
-        let title = if renewal.kind == "rekey" { "Rekey" } else { "Wrapping key rotation" };
+        let (title, command) = match renewal.kind.as_str() {
+            "rekey" => ("Rekey", "conclave operator rekey share --id ID"),
+            _ => ("Wrapping key rotation", "conclave operator rotate-wrapping-key share --id ID"),
+        };
         let mut old = roster(seal);
         old.retain(|(index, _)| !renewal.excluded.contains(index));
 
-        let progress =
-            CeremonyProgress::new(title, &old, collected(seal, &renewal.kind), seal.threshold);
+        let progress = CeremonyProgress::new(
+            title,
+            command,
+            &old,
+            collected(seal, &renewal.kind),
+            seal.threshold,
+        );
         CeremonyProgress { planned: labels(&new, |_| !renewal.custodians.is_empty()), ..progress }
     };
-    CeremonyProgress { expires: time(renewal.expires_at.as_ref()), ..progress }
+    CeremonyProgress {
+        id: renewal.id.clone(),
+        expires: time(renewal.expires_at.as_ref()),
+        ..progress
+    }
 }
 
 fn recovery(seal: &v1::SealStatus, recovery: &v1::Recovery) -> CeremonyProgress {
@@ -122,7 +151,14 @@ fn recovery(seal: &v1::SealStatus, recovery: &v1::Recovery) -> CeremonyProgress 
         approval: recovery.approval.clone(),
         expires: time(recovery.expires_at.as_ref()),
         due: time(recovery.due_at.as_ref()),
-        ..CeremonyProgress::new(title, &roster, &recovery.signed, seal.threshold)
+        id: recovery.id.clone(),
+        ..CeremonyProgress::new(
+            title,
+            "conclave operator recover prove --id ID",
+            &roster,
+            &recovery.signed,
+            seal.threshold,
+        )
     }
 }
 
@@ -140,13 +176,19 @@ fn auto_unseal_votes(seal: &v1::SealStatus) -> Vec<CeremonyProgress> {
     let voters = by_device.iter().map(|(_, voters)| voters);
     voters
         .map(|voters| {
-            CeremonyProgress::new("Vote for auto-unseal", &roster, voters, seal.threshold)
+            CeremonyProgress::new(
+                "Vote for auto-unseal",
+                "conclave operator auto-unseal enable",
+                &roster,
+                voters,
+                seal.threshold,
+            )
         })
         .collect()
 }
 
 /// The shares that a node still holds for a ceremony of this kind.
-fn collected<'a>(seal: &'a v1::SealStatus, kind: &str) -> &'a [u32] {
+pub(super) fn collected<'a>(seal: &'a v1::SealStatus, kind: &str) -> &'a [u32] {
     let ceremony =
         seal.ceremony.as_ref().filter(|ceremony| ceremony.kind == kind && !ceremony.collector_lost);
     ceremony.map_or(&[], |ceremony| &ceremony.accepted)

@@ -39,17 +39,23 @@ pub(super) fn time(label: &str, text: &str, now_ms: u64) -> Result<Option<Timest
     Ok(Some(Timestamp { seconds, nanos }))
 }
 
-/// Parses the last day or second of a range, and returns the first instant after it.
+/// Parses the last day, minute or second of a range, and returns the first instant after it.
 pub(super) fn end_of_range(
     label: &str,
     text: &str,
     now_ms: u64,
 ) -> Result<Option<Timestamp>, PageError> {
-    let day_s = DAY_S.cast_signed();
+    // An offset has a colon too, but follows a sign.
+    let clock = text.split_once(':').map(|(_, rest)| rest.split(['+', '-']).next().unwrap_or(rest));
+    let unit_s = match clock {
+        None => DAY_S.cast_signed(),
+        Some(rest) if !rest.contains(':') => 60,
+        Some(_) => 1,
+    };
 
     Ok(time(label, text, now_ms)?.map(|last| {
-        let is_day = last.seconds % day_s == 0 && !text.contains(':');
-        Timestamp { seconds: last.seconds + if is_day { day_s } else { 1 }, nanos: 0 }
+        let length_s = if last.seconds % unit_s == 0 { unit_s } else { 1 };
+        Timestamp { seconds: last.seconds + length_s, nanos: 0 }
     }))
 }
 

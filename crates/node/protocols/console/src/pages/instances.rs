@@ -2,7 +2,7 @@
 
 use crate::display::{HtmlTime, counted, query_string, span, time};
 use crate::error::{ConsoleError, PageResult};
-use crate::layout::{FlashMessage, PageLayout};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, UserPermissions, Viewer};
@@ -138,10 +138,8 @@ pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
 
 pub(super) async fn create_ring(visit: &ConsoleRequest, instance: &str) -> PageResult {
     let request = v1::KeyRingRequest { name: visit.form("ring").to_owned(), ..Default::default() };
-    let caller = visit.with_reason(visit.within(instance)?)?;
-    let answer = caller.change::<rpc::CreateKeyRing>(request).await?;
-    let said = FlashMessage::done("ring-created", answer.replayed);
-    Ok(ConsoleResponse::go(&format!("{ROOT}/instances/{instance}?said={said}")))
+    visit.change_as::<rpc::CreateKeyRing>(visit.within(instance)?, request).await?;
+    Ok(ConsoleResponse::go(&format!("{ROOT}/instances/{instance}")))
 }
 
 impl PolicyComparison {

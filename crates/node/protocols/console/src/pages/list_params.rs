@@ -12,6 +12,7 @@ pub(super) fn check(visit: &ConsoleRequest, path: &[&str]) -> Result<(), PageErr
     let supported: &[&str] = match path {
         ["keys"] => &["search", "text", "state", "instance", "ring", "order", "counted", "after"],
         ["audit"] | ["audit", "records.jsonl" | "records.csv"] => &[
+            "instance",
             "who",
             "key",
             "action",
@@ -24,14 +25,17 @@ pub(super) fn check(visit: &ConsoleRequest, path: &[&str]) -> Result<(), PageErr
             "before",
         ],
         ["audit", "report.html" | "report.json"] => &["instance", "from", "until"],
-        ["access"] | ["access", "roles"] => &["search", "skip"],
-        ["access", "tokens"] => &["skip"],
-        ["approvals" | "policies"] => &["after"],
+        ["access"] | ["access", "roles" | "tokens"] => &["search", "skip"],
+        ["approvals"] => &["state", "requester", "instance", "key", "after"],
+        ["policies"] => &["after"],
         ["erasures"] => &["key", "cursor"],
         ["instances"] => &[],
         _ => return Ok(()),
     };
-    check_query(visit.raw_query(), &[supported, &["said"]].concat())
+    // The list of keys has one `key` for each that is selected.
+    let is_checked = |pair: &&str| path != ["keys"] || !pair.starts_with("key=");
+    let query: Vec<_> = visit.raw_query().split('&').filter(is_checked).collect();
+    check_query(&query.join("&"), supported)
         .map_err(|error| PageError::field(&format!("{error}.")))?;
 
     for name in POSITIONS {

@@ -6,6 +6,7 @@ mod audit;
 mod audit_export;
 mod audit_report;
 mod cluster;
+mod confirmation;
 mod custodians;
 mod erasures;
 mod fields;
@@ -13,7 +14,9 @@ mod instances;
 mod keys;
 mod list_params;
 mod new_instance;
+mod outage;
 mod overview;
+mod passkeys;
 mod policies;
 mod sign_in;
 mod single_sign_on;
@@ -29,54 +32,30 @@ use crate::viewer::Viewer;
 use askama::Template;
 use audit_export::ExportFormat;
 pub use audit_report::REPORT_BYTES;
-use conclave_formats::consequence::Consequence;
 use conclave_front::reason_of_status;
 use conclave_report::output::Format;
+use http::StatusCode;
 
 #[derive(Template)]
 #[template(path = "refused.html")]
-struct ErrorPage {
+struct ErrorPage<'a> {
     frame: PageLayout,
-}
-
-/// Asks the user to confirm a change that cannot be undone or locks somebody out.
-#[derive(Template)]
-#[template(path = "consequences.html")]
-struct ConsequencesPage<'a> {
-    frame: PageLayout,
-    consequences: Vec<(Consequence, String)>,
-    /// The names of those that the button accepts.
-    accepted: String,
     visit: &'a ConsoleRequest,
+    /// Whether a submitted form may succeed if it is sent again.
+    offers_repeat: bool,
 }
 
 /// Responds to a request with its page, a redirect or an error page.
 pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
-    let mut result = route(&visit).await;
-    // A form with its own confirmation has said what cannot be undone, but only the node knows of the other consequences.
-    if matches!(&result, Err(ConsoleError::Unconfirmed(found)) if matches!(found[..], [(Consequence::Irreversible, _)]))
-        && visit.is_confirmed()
-    {
-        visit.accept_consequences();
-        result = route(&visit).await;
-    }
-
-    let refused = match result {
+    let refused = match route(&visit).await {
         Ok(response) => return response,
-        Err(ConsoleError::Session) => return sign_in::required(&visit),
+        Err(ConsoleError::Session) => return sign_in::required(&visit).await,
+        Err(ConsoleError::Outage(error)) => return outage::show(&visit, error).await,
         Err(ConsoleError::Waits(id)) => {
-            return ConsoleResponse::go(&format!("{ROOT}/approvals/{id}?said=waits"));
+            return ConsoleResponse::go(&format!("{ROOT}/approvals/{id}"));
         }
-        Err(ConsoleError::Unconfirmed(consequences)) => {
-            let accepted = Consequence::list(consequences.iter().map(|(kind, _)| *kind));
-            let frame =
-                PageLayout::outside_sections(&visit, Viewer::of(&visit).await.ok().as_ref());
-            return ConsoleResponse::page(&ConsequencesPage {
-                frame,
-                consequences,
-                accepted,
-                visit: &visit,
-            });
+        Err(ConsoleError::Unconfirmed(preview, problem)) => {
+            return confirmation::show(&visit, *preview, problem).await;
         }
         Err(ConsoleError::Refused(refused)) => refused,
     };
@@ -86,12 +65,19 @@ pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
         visit.caller.record_refusal(reason).await;
     }
     visit.refuse(refused);
-    // If a form submission is rejected, show the form's page again with the error.
-    if was_change && let Ok(page) = route(&visit).await {
+
+    // The outcome may be unknown, so only the same request ID is safe. Otherwise the form's page is shown with the error.
+    let offers_repeat =
+        was_change && status == StatusCode::SERVICE_UNAVAILABLE && visit.session.is_some();
+    if was_change
+        && !offers_repeat
+        && visit.back().is_none()
+        && let Ok(page) = route(&visit).await
+    {
         return page.with_status(status);
     }
     let frame = PageLayout::outside_sections(&visit, Viewer::of(&visit).await.ok().as_ref());
-    ConsoleResponse::page(&ErrorPage { frame }).with_status(status)
+    ConsoleResponse::page(&ErrorPage { frame, visit: &visit, offers_repeat }).with_status(status)
 }
 
 async fn route(visit: &ConsoleRequest) -> PageResult {
@@ -120,15 +106,15 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         ["keys", rest @ ..] => keys::show(visit, rest).await,
         ["selected-keys"] => keys::selected::ask(visit).await,
         [] => overview::show(visit).await,
-        ["approvals"] => approvals::list(visit).await,
-        ["approvals", id] => approvals::show(visit, id).await,
+        ["approvals"] => approvals::list::show(visit).await,
+        ["approvals", id] => approvals::request::show(visit, id).await,
+        ["passkeys"] => passkeys::show(visit).await,
         ["instances"] => instances::list(visit).await,
         ["new-instance"] => new_instance::show(visit).await,
         ["instances", name] => instances::show(visit, name).await,
         ["access", rest @ ..] => access::show(visit, rest).await,
         ["policies"] => policies::list::show(visit).await,
-        ["policies", "edit"] => policies::edit::show(visit).await,
-        ["policies", "remove"] => policies::edit::ask_to_remove(visit).await,
+        ["policies", "edit" | "remove"] => policies::edit::show(visit).await,
         ["audit"] => audit::show(visit).await,
         ["audit", "records.jsonl"] => audit_export::download(visit, ExportFormat::JsonLines).await,
         ["audit", "records.csv"] => audit_export::download(visit, ExportFormat::Csv).await,
@@ -137,8 +123,7 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         ["erasures"] => erasures::list(visit).await,
         ["erasures", key] => erasures::show(visit, key).await,
         ["erasures", key, "receipts.json"] => erasures::download(visit, key).await,
-        ["cluster"] => cluster::show(visit).await,
-        ["cluster", "seal"] => cluster::ask(visit).await,
+        ["cluster"] | ["cluster", "seal"] => cluster::show(visit).await,
         _ => Err(PageError::nothing_here().into()),
     }
 }
@@ -148,21 +133,23 @@ conclave_front::routes! {
     pub enum Form in "console:";
     async fn submit(form: (&[&str], &str), visit: &ConsoleRequest) -> PageResult {
         SignOut as SignOut: (["sign-out"], _) => sign_in::sign_out(visit).await,
-        Approve as Approve: (["approvals", id], "approve") => approvals::decide(visit, id).await,
-        Reject as RejectApproval: (["approvals", id], "reject") => approvals::decide(visit, id).await,
-        Withdraw as WithdrawApproval: (["approvals", id], "withdraw") => approvals::decide(visit, id).await,
+        Approve as Approve: (["approvals", id], "approve") => approvals::vote::approve(visit, id).await,
+        Reject as RejectApproval: (["approvals", id], "reject") => approvals::vote::reject(visit, id).await,
+        Withdraw as WithdrawApproval: (["approvals", id], "withdraw") => approvals::vote::withdraw(visit, id).await,
         CreateInstance as CreateInstance: (["new-instance"], _) => new_instance::create(visit).await,
         CreateRing as CreateKeyRing: (["instances", name], _) => instances::create_ring(visit, name).await,
         CreatePrincipal as CreatePrincipal: (["access", "new-principal"], _) => access::principals::create(visit).await,
-        DisablePrincipal as DisablePrincipal: (["access", "disable"], _) => access::principal::disable(visit).await,
+        DisablePrincipal as DisablePrincipal: (["access", "principal"], "disable") => access::principal::disable(visit).await,
         SuspendPrincipal as SuspendPrincipal: (["access", "principal"], "suspend") => access::principal::suspend(visit).await,
         ResumePrincipal as ResumePrincipal: (["access", "principal"], "resume") => access::principal::resume(visit).await,
         SetEmail as UpdatePrincipal: (["access", "principal"], "email") => access::principal::set_email(visit).await,
         AddToGroup as AddToGroup: (["access", "principal"], "join") => access::principal::join(visit).await,
         RemoveFromGroup as RemoveFromGroup: (["access", "principal"], "leave") => access::principal::leave(visit).await,
+        AddSigningKey as AddCredential: (["access", "principal"], "add-key") => access::credentials::add_signing_key(visit).await,
         RevokeToken as RevokeToken: (["access", ..], "revoke") => access::credentials::revoke_token(visit).await,
         RevokeCredential as RevokeCredential: (["access", ..], "revoke-credential") => access::credentials::revoke(visit).await,
         BindRole as BindRole: (["access", ..], "bind") => access::grant::bind(visit).await,
+        AskForRole as BindRole: (["access", "ask"], _) => access::ask::submit(visit).await,
         UnbindRole as UnbindRole: (["access", ..], "unbind") => access::bindings::unbind(visit).await,
         RevokeGrant as RevokeGrant: (["access", ..], "revoke-grant") => access::bindings::revoke_grant(visit).await,
         RemoveAccessPolicy as RemoveAccessPolicy: (["access", ..], "remove-policy") => access::bindings::remove_policy(visit).await,
@@ -174,6 +161,7 @@ conclave_front::routes! {
         RotateKeys as RotateKey: (["selected-keys"], "rotate") => keys::selected::apply(visit).await,
         Seal as Seal: (["cluster", "seal"], _) => cluster::seal(visit).await,
     } else {
+        (["passkeys"], _) => passkeys::show(visit).await,
         (["keys", rest @ ..], _) => keys::submit(visit, rest).await,
         _ => Err(PageError::nothing_here().into()),
     }

@@ -1,7 +1,7 @@
 //! The form for a new instance.
 
 use crate::error::PageResult;
-use crate::layout::{FlashMessage, PageLayout};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
@@ -18,6 +18,8 @@ struct NewInstancePage<'a> {
 
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let frame = PageLayout::of(visit, "/instances").await?;
+    let is_permitted = frame.may.has("CreateInstance");
+    let frame = frame.only_if(is_permitted)?;
     let preset = match visit.form("preset") {
         "" => DeletionPreset::Layered.name(),
         chosen => chosen,
@@ -29,7 +31,6 @@ pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
     let (name, preset) = (visit.form("name").to_owned(), visit.form("preset").to_owned());
     let policy = Some(v1::PolicyChange { preset, ..Default::default() });
     let request = v1::CreateInstanceRequest { name: name.clone(), policy, ..Default::default() };
-    let answer = visit.change::<rpc::CreateInstance>(request).await?;
-    let said = FlashMessage::done("instance-created", answer.replayed);
-    Ok(ConsoleResponse::go(&format!("{ROOT}/instances/{name}?said={said}")))
+    visit.change::<rpc::CreateInstance>(request).await?;
+    Ok(ConsoleResponse::go(&format!("{ROOT}/instances/{name}")))
 }

@@ -1,6 +1,7 @@
 //! The overview page: cluster health, requests awaiting the user's approval, and upcoming events.
 
-use super::{approvals, upcoming_key_events};
+use super::approvals::list::RequestList;
+use super::upcoming_key_events;
 use crate::display::{HtmlTime, KeyStateLabel, name_of, some_names, time};
 use crate::error::{ConsoleError, PageResult};
 use crate::layout::PageLayout;
@@ -15,6 +16,8 @@ use futures::try_join;
 
 /// Maximum number of upcoming events shown; the rest are on the pages of the individual keys.
 const MAX_UPCOMING_EVENTS: usize = 8;
+/// Maximum number of approval requests shown.
+const MAX_REQUESTS: usize = 5;
 /// Maximum number of deadlines shown; `conclave operator upcoming` lists the rest.
 const MAX_DEADLINES: u32 = 20;
 
@@ -24,7 +27,7 @@ struct OverviewPage {
     frame: PageLayout,
     health: HealthSummary,
     alarms: Vec<AlarmRow>,
-    waiting: Vec<v1::Approval>,
+    waiting: RequestList,
     soon: Vec<UpcomingEventRow>,
     has_more_soon: bool,
     /// Whether the user can list every key of the cluster, so that an empty `soon` means that nothing is scheduled.
@@ -66,9 +69,9 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let viewer = Viewer::of(visit).await?;
     // One more key than is shown tells whether there are more.
     let upcoming = v1::ListUpcomingRequest { limit: MAX_UPCOMING_EVENTS as u32 + 1 };
-    let ((status, deadlines), mut waiting, upcoming, instances) = try_join!(
+    let ((status, deadlines), waiting, upcoming, instances) = try_join!(
         health(visit, &viewer),
-        approvals::open_requests(visit),
+        RequestList::waiting_for_user(visit, MAX_REQUESTS),
         visit.call::<rpc::ListUpcoming>(upcoming),
         visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
@@ -77,7 +80,6 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         upcoming.keys.iter().flat_map(|key| of_key(&viewer, key, now_ms)).collect();
     soon.sort_by_key(|it| it.at);
     soon.truncate(MAX_UPCOMING_EVENTS);
-    waiting.retain(|approval| approval.waits_for_caller);
     let counted: Vec<_> = instances.instances.iter().filter(|it| !it.counts.is_empty()).collect();
     let mut uncounted = viewer.instances_with(Action::ListKeys);
     uncounted.retain(|name| counted.iter().all(|it| it.name != *name));

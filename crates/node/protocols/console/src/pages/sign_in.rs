@@ -1,13 +1,13 @@
-//! Signing in and out, and what is shown instead while there is no session or the cluster is not ready for one.
+//! Signing in and out, and what is shown instead of a page while there is no session.
 
-use crate::display::{HtmlTime, query_string, time};
+use super::outage::OutagePage;
+use crate::display::query_string;
 use crate::error::{PageError, PageResult};
-use crate::layout::FlashMessage;
 use crate::request::ConsoleRequest;
-use crate::response::{ConsoleResponse, ROOT};
+use crate::response::{ConsoleResponse, ROOT, within_console};
 use askama::Template;
 use conclave_proto::{rpc, v1};
-use uuid::Uuid;
+use http::StatusCode;
 
 #[derive(Template)]
 #[template(path = "sign-in.html")]
@@ -18,9 +18,7 @@ struct SignInPage {
     provider: Option<(String, String)>,
     /// The URL to redirect to after sign-in.
     to: String,
-    said: Option<FlashMessage>,
     refused: Option<PageError>,
-    request_id: Uuid,
 }
 
 /// Shown after a cross-site or email link, which omits the session cookie. A link on this page includes it.
@@ -28,19 +26,8 @@ struct SignInPage {
 #[template(path = "again.html")]
 struct CrossSiteLandingPage {
     to: String,
-}
-
-/// Shown instead of sign-in while the cluster is uninitialized, sealed or without a quorum.
-#[derive(Template)]
-#[template(path = "waiting.html")]
-struct ClusterNotReadyPage {
-    /// The URL of the sign-in page, which is polled.
-    sign_in: String,
-    is_initialized: bool,
-    has_quorum: bool,
-    threshold: u32,
-    /// The number of shares accepted so far, and the time at which the ceremony expires.
-    progress: Option<(usize, Option<HtmlTime>)>,
+    /// Whether the page follows its link by itself. Only the pages that mails link to do, since viewing them changes nothing.
+    moves_on: bool,
 }
 
 /// Shows the sign-in page or, if the cluster is not ready for sign-in, a page that says why.
@@ -57,17 +44,10 @@ pub(super) async fn form(
     let to = within_console(to);
     let query = query_string(&[("to", to)]);
     let status = visit.without_session.call::<rpc::Status>(v1::StatusRequest::default()).await?;
-    let (cluster, seal) = (status.cluster.unwrap_or_default(), status.seal.unwrap_or_default());
-    if !cluster.initialized || cluster.sealed || !cluster.quorum {
-        return Ok(ConsoleResponse::page(&ClusterNotReadyPage {
-            sign_in: format!("{ROOT}/sign-in?{query}"),
-            // A node that waits to join cannot reach its cluster, which needs no initialization.
-            is_initialized: cluster.initialized || cluster.joining.is_some(),
-            has_quorum: cluster.quorum && cluster.joining.is_none(),
-            threshold: seal.threshold,
-            progress: seal.ceremony.map(|it| (it.accepted.len(), time(it.expires_at.as_ref()))),
-        }));
+    if let Some(page) = OutagePage::of(visit, &status) {
+        return Ok(ConsoleResponse::page(&page));
     }
+
     let mut certificate = None;
     // The status is complete only if the browser's client certificate was accepted.
     if !status.short_form {
@@ -84,49 +64,53 @@ pub(super) async fn form(
             .as_ref()
             .map(|it| (it.issuer().to_owned(), format!("{ROOT}/sso?{query}"))),
         to: to.to_owned(),
-        said: FlashMessage::of(visit),
         refused,
-        request_id: visit.request_id,
     }))
-}
-
-/// Returns `to` if it is a URL of the console, so that sign-in never redirects to another site.
-pub(super) fn within_console(to: &str) -> &str {
-    if to.starts_with(ROOT) { to } else { ROOT }
 }
 
 pub(super) async fn sign_in(visit: &ConsoleRequest) -> PageResult {
     let caller = visit.with_presented_credential();
-    let request =
-        v1::SignInRequest { request_id: visit.form("request_id").to_owned(), ..Default::default() };
-    // Show an invalid credential as an error on the form, not as a missing session.
-    // Not `change`: the replay of a lost response would lack the secret.
-    let answer = caller.call::<rpc::SignIn>(request).await.map_err(PageError::from)?;
+    // Each submission starts a session of its own: a browser drops the response to the first tap of two, and a replay would
+    // lack the secret. An invalid credential is an error of the form, and no missing session.
+    let answer = caller.call::<rpc::SignIn>(Default::default()).await.map_err(PageError::from)?;
+
     let redirect = ConsoleResponse::go(within_console(visit.form("to")));
-    if answer.secret.is_empty() {
-        // The form was submitted twice; only the first response carried the session secret.
-        return Ok(redirect);
-    }
     Ok(redirect.with_cookie(visit.transport.cookie(Some(&answer.secret))))
 }
 
 pub(super) async fn sign_out(visit: &ConsoleRequest) -> PageResult {
     let token_id = visit.session.map_or_else(String::new, |id| id.to_string());
-    visit.change::<rpc::SignOut>(v1::SignOutRequest { token_id, ..Default::default() }).await?;
-    let redirect = ConsoleResponse::go(&format!("{ROOT}/sign-in?said=signed-out"));
-    Ok(redirect.with_cookie(visit.transport.cookie(None)))
+    let request = v1::SignOutRequest { token_id, ..Default::default() };
+    visit.change_at_once::<rpc::SignOut>(request).await?;
+
+    Ok(ConsoleResponse::go(&format!("{ROOT}/sign-in")).with_cookie(visit.transport.cookie(None)))
 }
 
-/// Responds to a request with a missing or expired session, usually by redirecting to the sign-in page.
-pub(super) fn required(visit: &ConsoleRequest) -> ConsoleResponse {
-    if visit.is_from_elsewhere && !visit.is_change() && visit.session.is_none() {
-        return ConsoleResponse::page(&CrossSiteLandingPage { to: visit.address.clone() });
-    }
-    let to = if visit.is_change() { ROOT } else { &visit.address };
-    let to = format!("{ROOT}/sign-in?{}", query_string(&[("to", to)]));
+/// Responds to a request whose session is missing or has ended.
+pub(super) async fn required(visit: &ConsoleRequest) -> ConsoleResponse {
+    let to = if visit.is_change() { visit.back().unwrap_or(ROOT) } else { &visit.address };
+    let redirect =
+        || ConsoleResponse::go(&format!("{ROOT}/sign-in?{}", query_string(&[("to", to)])));
+
     if visit.session.is_none() {
-        return ConsoleResponse::go(&to);
+        if !visit.is_from_elsewhere || visit.is_change() {
+            return redirect();
+        }
+        let moves_on =
+            matches!(&visit.path[..], [section, _] if section == "approvals" || section == "keys");
+        return ConsoleResponse::page(&CrossSiteLandingPage { to: to.to_owned(), moves_on });
     }
-    ConsoleResponse::go(&format!("{to}&said=session-over"))
-        .with_cookie(visit.transport.cookie(None))
+
+    let ended = PageError {
+        status: StatusCode::UNAUTHORIZED,
+        message: "Your session has ended.".to_owned(),
+        next: match visit.is_change() {
+            true => "The form was not submitted. Sign in again.",
+            false => "Sign in again.",
+        }
+        .to_owned(),
+    };
+    let page = form(visit, to, Some(ended)).await;
+    let page = page.map_or_else(|_| redirect(), |it| it.with_status(StatusCode::UNAUTHORIZED));
+    page.with_cookie(visit.transport.cookie(None))
 }

@@ -1,10 +1,10 @@
 //! Sends the browser to the identity provider, and starts a session when it returns.
 
-use super::sign_in::{self, within_console};
+use super::sign_in;
 use crate::display::query_string;
 use crate::error::{PageError, PageResult};
 use crate::request::ConsoleRequest;
-use crate::response::{ConsoleResponse, ROOT};
+use crate::response::{ConsoleResponse, ROOT, within_console};
 use crate::single_sign_on::{SsoError, SsoResponse};
 use askama::Template;
 use conclave_front::http_helpers::fields;

@@ -114,6 +114,9 @@ pub(crate) fn after(refusal: &Refusal) -> Advice {
         Refusal::Unsigned => {
             return advice!["sign the approval with one of your signing keys: ", Signature];
         }
+        Refusal::PasskeyNotAllowed => {
+            return advice!["approve with a key file or a security key: ", Signature];
+        }
         Refusal::SecurityKeyRequired => {
             "sign with a security key that you registered before the request was made"
         }

@@ -451,6 +451,7 @@ pub fn approval_record() -> ApprovalRecord {
         accepted: None,
         uses: None,
         unmade: None,
+        closing_reason: None,
     }
 }
 

@@ -5,6 +5,7 @@ use super::native::{binding, ciphertext, stored_access_policy, stored_grant, tok
 use super::protocol::Request;
 use super::world::{HELLO, Key, World};
 use conclave_console::{Form, KeyForm};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::keys::lifecycle::{DeletionPreset, KeyState};
 use conclave_formats::KeyKind;
 use conclave_formats::signature::SignatureText;
@@ -26,7 +27,12 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         let id = w.approval().await;
         // Approving what cannot be undone takes the name of the key.
         let approval = w.prepare::<rpc::GetApproval>(json!({"id": id})).await["approval"].take();
-        (format!("approvals/{id}"), json!({"do": what, "name": approval["keyAliases"][0]}))
+        let [instance, alias] = [&approval["instance"], &approval["keyAliases"][0]]
+            .map(|it| it.as_str().unwrap_or_default());
+        (
+            format!("approvals/{id}"),
+            json!({"do": what, "typed": format!("{instance}/{alias}"), "reason": "no"}),
+        )
     };
     let role = async |what: &str| {
         let it = binding(w, what == "unbind").await;
@@ -46,18 +52,16 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         ("access/principal".to_owned(), fields)
     };
     let policy = |page: &str| {
-        let (scope, name) = match w.chance(30) {
-            true => ("cluster".to_owned(), "cluster".to_owned()),
-            false => (format!("instance:{}", w.instance()), w.instance()),
-        };
-        let fields = json!({"scope": scope, "name": name, "preset": "dual-delete", "approvers": w.pick(&[2, 2, 8])});
+        let scope =
+            if w.chance(30) { "cluster".to_owned() } else { format!("instance:{}", w.instance()) };
+        let fields = json!({"scope": scope, "life": 7, "preset": "dual-delete", "approvers": w.pick(&[2, 2, 8])});
         (format!("policies/{page}"), fields)
     };
     let selected = async |what: &str, state| {
         let keys = [w.key_in(state).await.id, w.key_in(state).await.id].join(",");
         (
             "selected-keys".to_owned(),
-            json!({"do": what, "keys": keys, "name": "2 keys", "accept_consequences": "missed-rows"}),
+            json!({"do": what, "keys": keys, "typed": "2 keys", "accepted": "missed-rows"}),
         )
     };
     let (path, fields) = match form {
@@ -71,14 +75,22 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         ),
         CreateRing => (format!("instances/{}", w.instance()), json!({"ring": w.name()})),
         RevokeToken => {
-            ("access/tokens".to_owned(), json!({"do": "revoke", "token": token_id(w).await}))
+            ("access/tokens".to_owned(), json!({"do": "revoke", "credential": token_id(w).await}))
         }
-        CreatePrincipal => {
-            ("access/new-principal".to_owned(), json!({"name": w.name(), "token": w.token()}))
+        CreatePrincipal => ("access/new-principal".to_owned(), json!({"name": w.name()})),
+        DisablePrincipal => of_principal("disable", w.principal().await),
+        AddSigningKey => {
+            let key = SigningKey::ed25519([w.below(256) as u8; 32]).to_openssh();
+            let fields =
+                json!({"do": "add-key", "principal": w.principal().await, "signing_key": key});
+            ("access/principal".to_owned(), fields)
         }
-        DisablePrincipal => {
-            let name = w.principal().await;
-            ("access/disable".to_owned(), json!({"principal": name, "name": name}))
+        AskForRole => {
+            let scope = format!("instance:{}", w.instance());
+            (
+                "access/ask".to_owned(),
+                json!({"role": "Decrypter", "scope": scope, "hours": 1, "reason": "repair"}),
+            )
         }
         SuspendPrincipal => of_principal("suspend", w.principal().await),
         ResumePrincipal => of_principal("resume", w.principal().await),
@@ -109,7 +121,7 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         EnableKeys => selected("enable", KeyState::Disabled).await,
         DisableKeys => selected("disable", KeyState::Enabled).await,
         RotateKeys => selected("rotate", KeyState::Enabled).await,
-        Seal => ("cluster/seal".to_owned(), json!({"name": "test"})),
+        Seal => ("cluster/seal".to_owned(), json!({})),
     };
     let repeat_is_lookup = path == "selected-keys";
     let mut request = Request::new(path, fields);
@@ -125,9 +137,7 @@ async fn keys(form: KeyForm, w: Rc<World>) -> Option<Request> {
     use KeyForm::*;
     let w = &*w;
     let of = |id: &str, page: &str, fields| Request::new(format!("keys/{id}/{page}"), fields);
-    let confirmed =
-        |key: Key, action| of(&key.id, action, json!({"name": key.name, "force": w.maybe("on")}));
-    let edit = async |fields| of(&w.key().await.id, "edit", fields);
+    let confirmed = |key: Key, action| of(&key.id, action, json!({"force": w.maybe("on")}));
     Some(match form {
         Create => {
             let fields = json!({
@@ -159,20 +169,17 @@ async fn keys(form: KeyForm, w: Rc<World>) -> Option<Request> {
                 json!({"action": "decrypt", "ciphertext": text, "associated_data": w.rarely("a")}),
             )
         }
-        EditTexts => {
-            edit(json!({"do": "texts", "description": w.maybe("new"), "labels": w.maybe("team=a")}))
-                .await
+        Edit => {
+            let fields = json!({
+                "description": w.new_name(), "labels": w.maybe("team=a"), "rotate_days": w.maybe(30),
+                "expires": w.rarely(w.time_in_hours(w.pick(&[4, 2_400]))),
+            });
+            of(&w.key().await.id, "edit", fields)
         }
-        AddAlias => edit(json!({"do": "add-alias", "alias": w.name()})).await,
+        AddAlias => of(&w.key().await.id, "aliases", json!({"action": "add", "alias": w.name()})),
         RemoveAlias => {
             let key = w.key().await;
-            of(&key.id, "edit", json!({"do": "remove-alias", "alias": key.name}))
-        }
-        SetRotation => edit(json!({"do": "rotation", "rotate_days": w.maybe(30)})).await,
-        SetExpiry => {
-            let expires = w.maybe(w.time_in_hours(w.pick(&[4, 2_400])));
-            edit(json!({"do": "expiry", "expires": expires, "accept_consequences": "missed-rows"}))
-                .await
+            of(&key.id, "aliases", json!({"action": "remove", "alias": key.name}))
         }
         Enable => confirmed(w.key_in(KeyState::Disabled).await, "enable"),
         Rotate => confirmed(w.key().await, "rotate"),

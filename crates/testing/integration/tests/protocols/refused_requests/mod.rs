@@ -188,7 +188,7 @@ async fn step(
         let before = oracle::Snapshot::take(world);
         let sending = protocol.send(world, &credential, &request);
         let reply = world.node.with_running_clock(sending).await;
-        let outcome = protocol.outcome(&reply);
+        let outcome = protocol.outcome(&request, &reply);
         operation.has_steps |= before.steps(world) > 1;
         if outcome == Outcome::Done {
             operation.successes += 1;

@@ -2,6 +2,7 @@
 
 use super::world::World;
 use crate::protocols::aws_client;
+use crate::protocols::browser::{Browser, confirmation};
 use crate::protocols::fixture::Reply;
 use crate::protocols::kmip_client;
 use conclave_api::testing::request_id;
@@ -140,14 +141,19 @@ impl Protocol {
                         &value.as_str().map_or(value.to_string(), str::to_owned),
                     );
                 }
-                let head = to("/console/").header("cookie", format!("__Host-conclave={secret}"));
-                (head.header("sec-fetch-site", "same-origin"), form.finish())
+
+                let browser = Browser { node, cookie: format!("__Host-conclave={secret}") };
+                let page = browser.post(&format!("/{path}"), &form.finish()).await;
+                return match confirmation(&page, &[("token", &world.token())]) {
+                    Some((path, form)) => browser.post(&path, &form).await,
+                    None => page,
+                };
             }
         };
         node.send(&node.nobody, head, &text).await
     }
 
-    pub fn outcome(self, reply: &Reply) -> Outcome {
+    pub fn outcome(self, request: &Request, reply: &Reply) -> Outcome {
         let (text, location) = (reply.text(), reply.header("location"));
         // A batch is refused if none of its items has succeeded.
         let is_refused = match self {
@@ -163,7 +169,11 @@ impl Protocol {
             Self::AwsKms if text.contains("KMSInvalidSig") || text.contains("KMSInvalidMac") => {
                 false
             }
-            Self::Console if location.contains("said=waits") => return Outcome::Waits,
+            Self::Console
+                if location.contains("/approvals/") && !request.line.starts_with("approvals/") =>
+            {
+                return Outcome::Waits;
+            }
             Self::Console if location.contains("sign-in?to=") => true,
             Self::Kmip if text.contains("conclave approval approve") => return Outcome::Waits,
             _ => reply.0.status().as_u16() >= 400,

@@ -50,7 +50,7 @@ async fn a_team_changes_nothing_outside_its_instance_in_any_protocol() {
                     "{protocol:?}, {}: {request}\n{changed:#?}",
                     world.describe()
                 );
-                match protocol.outcome(&reply) {
+                match protocol.outcome(&request, &reply) {
                     Outcome::Refused => refusals += 1,
                     Outcome::Done | Outcome::Waits => successes += 1,
                 }

@@ -1,6 +1,6 @@
 //! The list of role bindings, the rows that show them, and their removal.
 
-use super::navigation::{back, page_of, principal_url};
+use super::navigation::{back, has_words, page_of, principal_url};
 use crate::display::{HtmlTime, time};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
@@ -9,7 +9,6 @@ use crate::response::ConsoleResponse;
 use crate::viewer::{Place, Viewer};
 use askama::Template;
 use conclave_core::access::roles::Action;
-use conclave_front::InProcessClient;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 use uuid::Uuid;
@@ -46,7 +45,6 @@ impl BindingRow {
         bindings.sort_by(|a, b| {
             (&a.subject, a.shown_scope(), &a.role).cmp(&(&b.subject, b.shown_scope(), &b.role))
         });
-        let opens_principals = viewer.may(Action::ListAccess, Place::Cluster);
         let row = |binding: v1::Binding| {
             let place = match (Place::of_scope(&binding.scope), key) {
                 (Place::Key { .. }, Some(key)) => Place::of_key(key),
@@ -54,7 +52,9 @@ impl BindingRow {
             };
             // The ID stands for a principal that no longer exists.
             let name = binding.subject.strip_prefix("principal:");
-            let name = name.filter(|it| opens_principals && Uuid::try_parse(it).is_err());
+            let name = name.filter(|it| {
+                viewer.may_on_principal(Action::ListAccess, it) && Uuid::try_parse(it).is_err()
+            });
             let until = time(binding.until.as_ref());
             BindingRow {
                 until,
@@ -75,12 +75,9 @@ pub(super) async fn all(visit: &ConsoleRequest) -> Result<Vec<v1::Binding>, Cons
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let (viewer, mut bindings) = try_join!(Viewer::of(visit), all(visit))?;
     let search = visit.query("search").trim();
-    let wanted = search.to_lowercase();
     bindings.retain(|it| {
-        let text =
-            format!("{} {} {} {} {}", it.subject, it.role, it.scope, it.scope_name, it.source)
-                .to_lowercase();
-        wanted.split_whitespace().all(|word| text.contains(word))
+        let texts = [&it.subject, &it.role, &it.scope, &it.scope_name, &it.source];
+        has_words(&texts.map(String::as_str).join(" "), search)
     });
     let rows = BindingRow::all(&viewer, bindings, None, visit.clock.wall_ms());
     let total = rows.len();
@@ -95,8 +92,8 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     }))
 }
 
-/// Returns the caller and scope for the form's role binding.
-pub(super) fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleError> {
+/// Returns the scope of the form's role binding.
+pub(super) fn scope(visit: &ConsoleRequest) -> Result<String, ConsoleError> {
     let scope = visit.form("scope");
     // The API would read an empty scope as the whole cluster.
     if scope.is_empty() {
@@ -104,7 +101,7 @@ pub(super) fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String),
             PageError::field("Nothing was changed: enter a scope, such as instance:shop.").into()
         );
     }
-    Ok((visit.with_reason(visit.caller.clone())?, scope.to_owned()))
+    Ok(scope.to_owned())
 }
 
 /// Returns the form's subject without its prefix, and whether it is a group.
@@ -118,21 +115,22 @@ pub(super) fn subject(visit: &ConsoleRequest) -> (String, bool) {
 
 pub(in crate::pages) async fn unbind(visit: &ConsoleRequest) -> PageResult {
     use v1::unbind_role_request::Subject::{Group, Principal};
-    let ((caller, scope), (name, is_group)) = (place(visit)?, subject(visit));
+    let (scope, (name, is_group)) = (scope(visit)?, subject(visit));
     let subject = Some(if is_group { Group(name) } else { Principal(name) });
     let role = visit.form("role").to_owned();
     let request = v1::UnbindRoleRequest { role, subject, scope, ..Default::default() };
-    Ok(back(visit, "unbound", caller.change::<rpc::UnbindRole>(request).await?.replayed))
+    visit.change::<rpc::UnbindRole>(request).await?;
+    Ok(back(visit))
 }
 
 pub(in crate::pages) async fn revoke_grant(visit: &ConsoleRequest) -> PageResult {
-    let answer = visit.change::<rpc::RevokeGrant>(source(visit)).await?;
-    Ok(back(visit, "grant-revoked", answer.replayed))
+    visit.change::<rpc::RevokeGrant>(source(visit)).await?;
+    Ok(back(visit))
 }
 
 pub(in crate::pages) async fn remove_policy(visit: &ConsoleRequest) -> PageResult {
-    let answer = visit.change::<rpc::RemoveAccessPolicy>(source(visit)).await?;
-    Ok(back(visit, "policy-removed", answer.replayed))
+    visit.change::<rpc::RemoveAccessPolicy>(source(visit)).await?;
+    Ok(back(visit))
 }
 
 /// Returns the request that names the AWS grant or key policy behind the form's role binding.

@@ -1,23 +1,26 @@
-//! The list of tokens, the rows that show credentials, and their revocation.
+//! The list of tokens, the rows that show credentials, and the forms that add and revoke them.
 
-use super::navigation::{back, page_of, principal_url};
+use super::navigation::{back, has_words, page_of, principal_url};
 use crate::display::{HtmlTime, time};
-use crate::error::PageResult;
+use crate::error::{PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use crate::viewer::Viewer;
 use askama::Template;
+use conclave_core::access::roles::Action;
+use conclave_core::approvals::signing::SigningKey;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
 #[derive(Template)]
 #[template(path = "tokens.html")]
-struct TokenListPage {
+struct TokenListPage<'a> {
     frame: PageLayout,
     credentials: Vec<CredentialRow>,
     total: usize,
     next: Option<String>,
+    search: &'a str,
 }
 
 /// A credential that has neither expired nor been revoked, as the template `credentials.html` shows it.
@@ -28,8 +31,7 @@ pub(super) struct CredentialRow {
     pub(super) kind: &'static str,
     /// Whether the cluster stores it as a token, which has its own expiry and its own call for the revocation.
     pub(super) is_token: bool,
-    /// Whether it belongs to the user.
-    pub(super) is_own: bool,
+    pub(super) is_revocable: bool,
     pub(super) is_current_session: bool,
     pub(super) created: Option<HtmlTime>,
     pub(super) ends: Option<HtmlTime>,
@@ -56,7 +58,7 @@ impl CredentialRow {
                 (false, false) => "access key",
             },
             is_token: true,
-            is_own: it.principal == viewer.name,
+            is_revocable: viewer.may_on_principal(Action::ManagePrincipals, &it.principal),
             is_current_session: session.as_ref() == Some(&it.id),
             created: time(it.created_at.as_ref()),
             ends: time(it.expires_at.as_ref()),
@@ -77,6 +79,7 @@ impl CredentialRow {
                 "cert-pin" => "KMIP certificate",
                 "jwt" => "JWT subject",
                 "jwt-pattern" => "JWT subject pattern",
+                "signing-key" if it.id.starts_with("passkey:") => "passkey",
                 "signing-key" => "signing key",
                 _ => "credential",
             };
@@ -86,7 +89,7 @@ impl CredentialRow {
                 principal_url: principal_url(&principal.name),
                 kind,
                 is_token: false,
-                is_own: principal.name == viewer.name,
+                is_revocable: viewer.may_on_principal(Action::ManagePrincipals, &principal.name),
                 is_current_session: false,
                 created: None,
                 ends: time(it.expires_at.as_ref()),
@@ -100,25 +103,46 @@ impl CredentialRow {
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let (viewer, found) =
         try_join!(Viewer::of(visit), visit.call::<rpc::ListTokens>(Default::default()))?;
-    let rows = CredentialRow::of_tokens(visit, &viewer, found.tokens);
+    let search = visit.query("search").trim();
+    let mut rows = CredentialRow::of_tokens(visit, &viewer, found.tokens);
+    rows.retain(|it| has_words(&format!("{} {} {}", it.principal, it.kind, it.id), search));
+
     let total = rows.len();
     let (credentials, next) = page_of(visit, rows);
     let frame = PageLayout::new(visit, &viewer, "/access");
-    Ok(ConsoleResponse::page(&TokenListPage { frame, credentials, total, next }))
+    Ok(ConsoleResponse::page(&TokenListPage { frame, credentials, total, next, search }))
 }
 
 pub(in crate::pages) async fn revoke_token(visit: &ConsoleRequest) -> PageResult {
-    // The button is inside the confirmation in the token's row.
-    visit.note_confirmed();
-
-    let token_id = visit.form("token").to_owned();
-    let request = v1::RevokeTokenRequest { token_id, ..Default::default() };
-    Ok(back(visit, "revoked", visit.change::<rpc::RevokeToken>(request).await?.replayed))
+    let token_id = visit.form("credential").to_owned();
+    visit
+        .change::<rpc::RevokeToken>(v1::RevokeTokenRequest { token_id, ..Default::default() })
+        .await?;
+    Ok(back(visit))
 }
 
 pub(in crate::pages) async fn revoke(visit: &ConsoleRequest) -> PageResult {
     let id = visit.exact_form("credential").to_owned();
-    let request = v1::RevokeCredentialRequest { id, ..Default::default() };
-    let answer = visit.change::<rpc::RevokeCredential>(request).await?;
-    Ok(back(visit, "credential-revoked", answer.replayed))
+    visit
+        .change::<rpc::RevokeCredential>(v1::RevokeCredentialRequest { id, ..Default::default() })
+        .await?;
+    Ok(back(visit))
+}
+
+pub(in crate::pages) async fn add_signing_key(visit: &ConsoleRequest) -> PageResult {
+    let line = visit.form("signing_key");
+    let base64 = SigningKey::SSH_TYPES.iter().find_map(|kind| line.strip_prefix(kind));
+    let key = base64.map(SigningKey::from_openssh_base64).ok_or_else(|| {
+        PageError::field(
+            "Paste one public key: the line from the page Passkeys, or from a .pub file.",
+        )
+    })?;
+    let key = key.map_err(|error| PageError::field(&format!("Signing key: {error}.")))?;
+
+    let principal = visit.given("principal").to_owned();
+    let url = principal_url(&principal);
+    let credential = Some(v1::add_credential_request::Credential::SigningKey(key.to_bytes()));
+    let request = v1::AddCredentialRequest { principal, credential, ..Default::default() };
+    visit.change::<rpc::AddCredential>(request).await?;
+    Ok(ConsoleResponse::go(&url))
 }

@@ -1,8 +1,6 @@
-//! The ways between the access pages: to a principal, to the next rows of a list, and back from a form.
+//! The ways between the access pages: to a principal, to the rows of a search and of the next page, and back from a form.
 
 use crate::display::query_string;
-use crate::layout::FlashMessage;
-use crate::pages::sign_in::within_console;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 
@@ -10,8 +8,14 @@ use crate::response::{ConsoleResponse, ROOT};
 const PAGE: usize = 100;
 
 /// Returns the URL of a principal's page. The name is in the query, because a browser would resolve `..` in a path.
-pub(super) fn principal_url(name: &str) -> String {
+pub(in crate::pages) fn principal_url(name: &str) -> String {
     format!("{ROOT}/access/principal?{}", query_string(&[("principal", name)]))
+}
+
+/// Whether `text` has each word of a search, in any case.
+pub(super) fn has_words(text: &str, search: &str) -> bool {
+    let text = text.to_lowercase();
+    search.to_lowercase().split_whitespace().all(|word| text.contains(word))
 }
 
 /// Returns the rows of the requested page, and the URL of the next page.
@@ -22,8 +26,7 @@ pub(super) fn page_of<T>(visit: &ConsoleRequest, rows: Vec<T>) -> (Vec<T>, Optio
     (rows.into_iter().skip(start).take(PAGE).collect(), next)
 }
 
-/// Redirects to the page that the form's field `back` names, with the status message of a change.
-pub(super) fn back(visit: &ConsoleRequest, said: &'static str, replayed: bool) -> ConsoleResponse {
-    let said = FlashMessage::done(said, replayed);
-    ConsoleResponse::go_saying(within_console(visit.form("back")), said)
+/// Redirects to the page that has the button of a form.
+pub(super) fn back(visit: &ConsoleRequest) -> ConsoleResponse {
+    ConsoleResponse::go(visit.back().unwrap_or(ROOT))
 }

@@ -3,9 +3,10 @@
 use super::bindings::{self, BindingRow};
 use super::credentials::CredentialRow;
 use super::navigation::principal_url;
-use crate::display::{HtmlTime, query_string, time};
+use crate::display::query_string;
 use crate::error::{ConsoleError, PageResult};
-use crate::layout::{FlashMessage, PageLayout};
+use crate::layout::PageLayout;
+use crate::pages::audit;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use crate::viewer::{Place, Viewer};
@@ -24,6 +25,9 @@ struct PrincipalPage<'a> {
     /// The bindings of the principal and of its groups.
     bindings: Vec<BindingRow>,
     credentials: Vec<CredentialRow>,
+    audit_url: Option<String>,
+    /// Whether the user can change the principal's address and credentials.
+    manages: bool,
     /// Nobody can change their own groups or roles.
     joins_groups: bool,
     leaves_groups: bool,
@@ -33,15 +37,6 @@ struct PrincipalPage<'a> {
     resumes: bool,
     /// Has the submitted values, which are shown again if the submission was rejected.
     visit: &'a ConsoleRequest,
-}
-
-#[derive(Template)]
-#[template(path = "disable-principal.html")]
-struct DisablePrincipalPage {
-    frame: PageLayout,
-    name: String,
-    /// The names of the principal's roles.
-    roles: String,
 }
 
 async fn read(visit: &ConsoleRequest) -> Result<v1::Principal, ConsoleError> {
@@ -68,15 +63,25 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     credentials.extend(CredentialRow::of_tokens(visit, &viewer, tokens.tokens));
     let is_other = principal.name != viewer.name;
     let is_active = is_other && !principal.disabled;
+    let manages =
+        !principal.disabled && viewer.may_on_principal(Action::ManagePrincipals, &principal.name);
+    let stops = manages || (!principal.disabled && viewer.may_stop(&bindings));
+    let is_person = principal.instance.is_empty();
     Ok(ConsoleResponse::page(&PrincipalPage {
         frame: PageLayout::new(visit, &viewer, "/access"),
         query: query_string(&[("principal", &principal.name)]),
-        disables: !principal.disabled && viewer.may_stop(&bindings),
-        suspends: is_active && !principal.suspended && viewer.may_stop(&bindings),
-        resumes: !principal.disabled && principal.suspended && viewer.may_resume(),
+        audit_url: audit::url_with(&viewer, &principal.instance, ("who", &principal.name)),
+        manages,
+        disables: stops,
+        suspends: is_other && !principal.suspended && stops,
+        resumes: !principal.disabled
+            && principal.suspended
+            && (viewer.may_resume() || manages && !is_person),
         bindings: BindingRow::all(&viewer, bindings, None, visit.clock.wall_ms()),
         credentials,
-        joins_groups: is_active && viewer.may_widen(Action::ManagePrincipals, Place::Cluster),
+        joins_groups: is_active
+            && is_person
+            && viewer.may_widen(Action::ManagePrincipals, Place::Cluster),
         leaves_groups: is_other && viewer.may(Action::ManagePrincipals, Place::Cluster),
         grants_roles: is_active && viewer.may_anywhere(Action::BindRole),
         principal,
@@ -84,54 +89,36 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     }))
 }
 
-/// Shows what follows from disabling a principal.
-pub(super) async fn ask_to_disable(visit: &ConsoleRequest) -> PageResult {
-    let (frame, principal) = try_join!(PageLayout::of(visit, "/access"), read(visit))?;
-    let now = HtmlTime::ms(visit.clock.wall_ms());
-    let is_current = |end: Option<HtmlTime>| end.is_none() || end > now;
-    let mut bindings = bindings::all(visit).await?;
-    bindings.retain(|it| is_current(time(it.until.as_ref())));
-    let own = bindings.iter().filter(|it| applies_to(it, &principal));
-    let mut roles: Vec<&str> = own.map(|it| it.role.as_str()).collect();
-    roles.sort_unstable();
-    roles.dedup();
-
-    let (name, roles) = (principal.name.clone(), roles.join(", "));
-    Ok(ConsoleResponse::page(&DisablePrincipalPage { frame, name, roles }))
-}
-
 pub(in crate::pages) async fn disable(visit: &ConsoleRequest) -> PageResult {
     let principal = visit.given("principal").to_owned();
-    visit.check_typed_name(&principal)?;
-
     let request = v1::PrincipalRequest { principal, ..Default::default() };
-    Ok(done(visit.change::<rpc::DisablePrincipal>(request).await?, "principal-disabled"))
+    Ok(done(visit.change::<rpc::DisablePrincipal>(request).await?))
 }
 
 pub(in crate::pages) async fn suspend(visit: &ConsoleRequest) -> PageResult {
     let principal = visit.given("principal").to_owned();
     let request = v1::PrincipalRequest { principal, ..Default::default() };
-    Ok(done(visit.change::<rpc::SuspendPrincipal>(request).await?, "principal-suspended"))
+    Ok(done(visit.change::<rpc::SuspendPrincipal>(request).await?))
 }
 
 pub(in crate::pages) async fn resume(visit: &ConsoleRequest) -> PageResult {
     let principal = visit.given("principal").to_owned();
     let request = v1::PrincipalRequest { principal, ..Default::default() };
-    Ok(done(visit.change::<rpc::ResumePrincipal>(request).await?, "principal-resumed"))
+    Ok(done(visit.change::<rpc::ResumePrincipal>(request).await?))
 }
 
 pub(in crate::pages) async fn set_email(visit: &ConsoleRequest) -> PageResult {
     let (principal, email) = (visit.given("principal").to_owned(), visit.form("email").to_owned());
     let request = v1::UpdatePrincipalRequest { principal, email, ..Default::default() };
-    Ok(done(visit.change::<rpc::UpdatePrincipal>(request).await?, "email-set"))
+    Ok(done(visit.change::<rpc::UpdatePrincipal>(request).await?))
 }
 
 pub(in crate::pages) async fn join(visit: &ConsoleRequest) -> PageResult {
-    Ok(done(visit.change::<rpc::AddToGroup>(membership(visit)).await?, "joined"))
+    Ok(done(visit.change::<rpc::AddToGroup>(membership(visit)).await?))
 }
 
 pub(in crate::pages) async fn leave(visit: &ConsoleRequest) -> PageResult {
-    Ok(done(visit.change::<rpc::RemoveFromGroup>(membership(visit)).await?, "left"))
+    Ok(done(visit.change::<rpc::RemoveFromGroup>(membership(visit)).await?))
 }
 
 fn membership(visit: &ConsoleRequest) -> v1::GroupRequest {
@@ -143,7 +130,6 @@ fn membership(visit: &ConsoleRequest) -> v1::GroupRequest {
 }
 
 /// Redirects to the page of the principal that was changed.
-fn done(answer: v1::PrincipalAnswer, said: &'static str) -> ConsoleResponse {
-    let url = principal_url(&answer.principal.unwrap_or_default().name);
-    ConsoleResponse::go_saying(&url, FlashMessage::done(said, answer.replayed))
+fn done(answer: v1::PrincipalAnswer) -> ConsoleResponse {
+    ConsoleResponse::go(&principal_url(&answer.principal.unwrap_or_default().name))
 }

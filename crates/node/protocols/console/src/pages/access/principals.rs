@@ -1,11 +1,13 @@
 //! The list of principals, and the form for a new one.
 
 use super::navigation::{page_of, principal_url};
-use crate::error::{ConsoleError, PageError, PageResult};
-use crate::layout::{FlashMessage, PageLayout};
+use crate::error::{ConsoleError, PageResult};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
+use crate::viewer::Viewer;
 use askama::Template;
+use conclave_core::access::roles::Action;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
@@ -20,6 +22,7 @@ struct PrincipalListPage<'a> {
     total: usize,
     next: Option<String>,
     search: &'a str,
+    creates: bool,
 }
 
 #[derive(Template)]
@@ -46,37 +49,43 @@ async fn all(visit: &ConsoleRequest) -> Result<Vec<v1::Principal>, ConsoleError>
 }
 
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
-    let (frame, mut principals) = try_join!(PageLayout::of(visit, "/access"), all(visit))?;
+    let (viewer, mut principals) = try_join!(Viewer::of(visit), all(visit))?;
     let search = visit.query("search").trim();
     let wanted = search.to_lowercase();
     let wanted = wanted.trim_start_matches("principal:").trim_start_matches("group:");
     principals.retain(|it| {
+        let credentials = it.credentials.iter().map(|credential| &credential.id);
         let mut texts = [&it.name, &it.email].into_iter().chain(&it.groups);
-        texts.any(|text| text.to_lowercase().contains(wanted))
+        // A part of an ID would match by chance.
+        credentials.chain([&it.id]).any(|id| id.eq_ignore_ascii_case(search))
+            || texts.any(|text| text.to_lowercase().contains(wanted))
     });
     let total = principals.len();
     let (principals, next) = page_of(visit, principals);
-    Ok(ConsoleResponse::page(&PrincipalListPage { frame, principals, total, next, search }))
+    let frame = PageLayout::new(visit, &viewer, "/access");
+    let creates = viewer.may_anywhere(Action::ManagePrincipals);
+    Ok(ConsoleResponse::page(&PrincipalListPage {
+        frame,
+        principals,
+        total,
+        next,
+        search,
+        creates,
+    }))
 }
 
 pub(super) async fn form(visit: &ConsoleRequest) -> PageResult {
-    let frame = PageLayout::of(visit, "/access").await?;
-    let (name, email) = (visit.form("name"), visit.form("email"));
+    let viewer = Viewer::of(visit).await?;
+    let frame = PageLayout::new(visit, &viewer, "/access")
+        .only_if(viewer.may_anywhere(Action::ManagePrincipals))?;
+    let (name, email) = (visit.given("name"), visit.form("email"));
     Ok(ConsoleResponse::page(&NewPrincipalPage { frame, name, email }))
 }
 
-/// Creates a principal. The cluster refuses that to a session, which may be stolen, so the call is made with the token or
-/// the client certificate that the user presents again.
 pub(in crate::pages) async fn create(visit: &ConsoleRequest) -> PageResult {
-    let caller = visit.with_reason(visit.with_presented_credential())?;
-    // Show an invalid credential as an error on the form, not as a missing session.
-    let presented = caller.caller().await.map_err(PageError::from)?;
-    if presented.principal_id != visit.caller.caller().await?.principal_id {
-        return Err(PageError::other_principal().into());
-    }
     let (name, email) = (visit.form("name").to_owned(), visit.form("email").to_owned());
-    let url = principal_url(&name);
     let request = v1::CreatePrincipalRequest { name, email, ..Default::default() };
-    let answer = caller.change::<rpc::CreatePrincipal>(request).await?;
-    Ok(ConsoleResponse::go_saying(&url, FlashMessage::done("principal-created", answer.replayed)))
+
+    let answer = visit.change::<rpc::CreatePrincipal>(request).await?;
+    Ok(ConsoleResponse::go(&principal_url(&answer.principal.unwrap_or_default().name)))
 }

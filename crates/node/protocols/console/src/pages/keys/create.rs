@@ -1,12 +1,12 @@
 //! The form for a new key.
 
 use super::{actions, rings};
-use crate::error::PageResult;
+use crate::error::{PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::pages::fields;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
-use crate::viewer::{Place, Viewer};
+use crate::viewer::Viewer;
 use askama::Template;
 use conclave_core::access::roles::Action;
 use conclave_core::instances::DEFAULT;
@@ -22,8 +22,6 @@ struct NewKeyPage<'a> {
     others: Vec<&'a str>,
     /// The key rings to choose from, each with whether it is selected. Empty if there is only the default ring.
     rings: Vec<(String, bool)>,
-    /// Whether the creation may need approval.
-    asks_reason: bool,
     /// Has the submitted values, which are shown again if the submission was rejected.
     visit: &'a ConsoleRequest,
 }
@@ -41,19 +39,19 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     if rings == [DEFAULT] {
         rings.clear();
     }
-    let chosen = Some(visit.given("ring")).filter(|it| !it.is_empty()).unwrap_or(DEFAULT);
+    let chosen = Some(visit.given("ring")).filter(|it| !it.is_empty());
+    let chosen = chosen.unwrap_or(viewer.home_ring(instance));
     let rings = rings.into_iter().map(|ring| (ring.clone(), ring == chosen)).collect();
-    let (place, mut asks_reason) = (Place::Instance(instance), true);
-    if viewer.may(Action::GetInstance, place) {
-        let scope = v1::ListPermissionsRequest { scope: format!("instance:{instance}") };
-        let permitted = visit.call::<rpc::ListPermissions>(scope).await?;
-        asks_reason = viewer.permissions(&permitted, place).approvers("CreateKey") > 1;
-    }
-    let frame = PageLayout::new(visit, &viewer, "/keys");
-    Ok(ConsoleResponse::page(&NewKeyPage { frame, instance, others, rings, asks_reason, visit }))
+    let frame =
+        PageLayout::new(visit, &viewer, "/keys").only_if(viewer.creates_keys_in(instance))?;
+    Ok(ConsoleResponse::page(&NewKeyPage { frame, instance, others, rings, visit }))
 }
 
 pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
+    if !visit.ticked("alias") {
+        return Err(PageError::field("Give the key a name.").into());
+    }
+
     let request = v1::CreateKeyRequest {
         alias: visit.form("alias").to_owned(),
         description: visit.form("description").to_owned(),
@@ -62,7 +60,7 @@ pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
         rotate_every_s: fields::period_s("Rotation period", visit.form("rotate_days"))?,
         ..Default::default()
     };
-    let caller = visit.with_reason(visit.within(visit.form("instance"))?)?;
-    let answer = caller.change::<rpc::CreateKey>(request).await?;
-    Ok(actions::after_change(visit, &answer.key_id, &answer.key_id, "created").await)
+    let caller = visit.within(visit.form("instance"))?;
+    let answer = visit.change_as::<rpc::CreateKey>(caller, request).await?;
+    Ok(actions::after_change(visit, &answer.key_id).await)
 }

@@ -1,12 +1,16 @@
 //! The page of one key: its properties, versions, history, usage and available actions.
 
 use super::actions::{self, KeyActionSpec};
+use super::edit;
 use super::usage_chart::{self, UsageChart};
-use crate::display::{HtmlDescription, HtmlTime, KeyStateLabel, name_of, time, words};
+use crate::display::{
+    HtmlDescription, HtmlTime, KeyStateLabel, full_name_of, name_of, time, words,
+};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::pages::access::bindings::BindingRow;
-use crate::pages::upcoming_key_events;
+use crate::pages::approvals::list::RequestList;
+use crate::pages::{audit, upcoming_key_events};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, Viewer};
@@ -21,9 +25,12 @@ use conclave_proto::{rpc, v1};
 use conclave_report::key::impact::{self, ImpactPart};
 use conclave_report::key::{Fact, facts};
 use futures::try_join;
+use uuid::Uuid;
 
 /// Maximum number of history entries shown; the audit log has all of them.
 const HISTORY: usize = 30;
+/// Maximum number of open approval requests shown.
+const REQUESTS: usize = 5;
 /// Maximum number of role bindings shown.
 const BINDINGS: usize = 200;
 /// The number of versions shown, newest first.
@@ -53,8 +60,12 @@ struct KeyPage {
     signs: bool,
     encrypts: bool,
     is_editable: bool,
+    manages_aliases: bool,
+    /// The open approval requests about the key.
+    waiting: RequestList,
     /// Whether a part of the key was erased, and the user may see the receipts.
     has_erasure: bool,
+    audit_url: Option<String>,
     /// The role bindings that give access to the key; `None` if the user may see none.
     access: Option<Vec<BindingRow>>,
     has_more_bindings: bool,
@@ -135,6 +146,16 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
             return Err(PageError::nothing_here().into());
         }
     };
+    let open = v1::ListApprovalsRequest {
+        state: "open".to_owned(),
+        key_id: key.id.clone(),
+        ..Default::default()
+    };
+    let waiting = match Uuid::try_parse(&key.id) {
+        Ok(_) => RequestList::read(visit, open, REQUESTS).await?,
+        Err(_) => RequestList::default(),
+    };
+
     let (may, now_ms) =
         (viewer.permissions(&permitted, Place::of_key(&key)), visit.clock.wall_ms());
     let mut access = access.map(|it| bindings(&viewer, &key, it.bindings, now_ms));
@@ -160,7 +181,8 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
     Ok(ConsoleResponse::page(&KeyPage {
         frame: PageLayout::new(visit, &viewer, "/keys"),
         is_readable,
-        name: name_of(&key).to_owned(),
+        name: if key.instance.is_empty() { name_of(&key).to_owned() } else { full_name_of(&key) },
+        waiting,
         state: KeyStateLabel::of(&key),
         facts: listed(facts::of(&key)),
         deletion: listed(dependents.iter().filter(|_| is_live).flat_map(impact::deletion)),
@@ -173,10 +195,10 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
             && is_usable
             && (may.has("Sign") || may.has("Verify")),
         encrypts: kind == KeyKind::Aead && is_usable && (may.has("Encrypt") || may.has("Decrypt")),
-        is_editable: is_readable
-            && is_live
-            && ["UpdateKey", "ManageAliases", "SetKeyPolicy"].iter().any(|it| may.has(it)),
+        is_editable: is_readable && is_live && edit::ACTIONS.iter().any(|it| may.has(it)),
+        manages_aliases: is_readable && is_live && may.has("ManageAliases"),
         has_erasure: erasure.is_some(),
+        audit_url: audit::url_with(&viewer, &key.instance, ("key", &key.id)),
         access,
         has_more_bindings,
         grants_roles: is_readable && may.has("BindRole"),

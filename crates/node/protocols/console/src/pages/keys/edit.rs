@@ -1,89 +1,87 @@
-//! The forms that change a key's description, labels, aliases, rotation and expiry. Each makes one call, so that it takes
-//! effect as a whole or not at all.
+//! The form that changes a key's description, labels, rotation and expiry, all together or not at all.
 
-use crate::display::{labels_of, name_of};
-use crate::error::{ConsoleError, PageError, PageResult};
-use crate::layout::{FlashMessage, PageLayout};
+use super::url_of;
+use crate::display::{full_name_of, labels_of};
+use crate::error::PageResult;
+use crate::layout::PageLayout;
 use crate::pages::fields;
 use crate::request::ConsoleRequest;
-use crate::response::{ConsoleResponse, ROOT};
+use crate::response::ConsoleResponse;
 use crate::viewer::UserPermissions;
 use askama::Template;
 use conclave_formats::names::escape_hidden_chars;
 use conclave_formats::values::time::UtcTime;
 use conclave_proto::{rpc, v1};
 
+/// The actions of the form's fields.
+pub(super) const ACTIONS: [&str; 2] = ["UpdateKey", "SetKeyPolicy"];
+
 #[derive(Template)]
 #[template(path = "edit-key.html")]
 struct EditKeyPage<'a> {
     frame: PageLayout,
-    name: String,
     key: v1::Key,
     may: UserPermissions,
-    /// Escaped, because a browser would drop line breaks from the field, and so change a description that was not edited.
-    description: String,
-    labels: String,
-    rotation: String,
-    expiry: String,
+    /// Each field with the key's present value.
+    present: [(&'static str, String); 4],
     visit: &'a ConsoleRequest,
 }
 
 impl EditKeyPage<'_> {
-    /// Returns what the user has typed into a field of a rejected form, or else the key's present value.
-    fn value<'a>(&'a self, form: &str, field: &str, present: &'a str) -> &'a str {
-        if self.visit.form("do") == form { self.visit.exact_form(field) } else { present }
+    /// Returns what a submitted form had in `field` or in its copy `FIELD_before`, or else the key's present value.
+    fn value(&self, field: &str) -> &str {
+        if self.visit.ticked("request_id") {
+            return self.visit.exact_form(field);
+        }
+        let found = self.present.iter().find(|(name, _)| field.starts_with(name));
+        found.map_or("", |(_, value)| value)
     }
 }
 
 pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let (frame, key, may) = super::load(visit, key).await?;
+    let (frame, key, may) = super::load(visit, key, &ACTIONS).await?;
     let expiry = key.expires_at.and_then(|at| UtcTime::from_unix(at.seconds, at.nanos));
-    Ok(ConsoleResponse::page(&EditKeyPage {
-        frame,
-        name: name_of(&key).to_owned(),
-        may,
-        description: escape_hidden_chars(&key.description),
-        labels: labels_of(&key).join("\n"),
-        rotation: fields::period_text(key.rotation.map_or(0, |it| it.every_s)),
-        expiry: expiry.map(|at| at.to_string()).unwrap_or_default(),
-        key,
-        visit,
-    }))
-}
 
-pub(super) async fn change(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let key = key.to_owned();
-    let alias =
-        |key| v1::AliasRequest { key, alias: visit.form("alias").to_owned(), ..Default::default() };
-    let answer = match visit.form("do") {
-        "texts" => visit.change::<rpc::UpdateKey>(texts(visit, key)?).await?,
-        "add-alias" => visit.change::<rpc::AddAlias>(alias(key)).await?,
-        "remove-alias" => visit.change::<rpc::RemoveAlias>(alias(key)).await?,
-        "rotation" => {
-            let rotate_every_s =
-                Some(fields::period_s("Rotation period", visit.form("rotate_days"))?);
-            let request = v1::SetKeyPolicyRequest { key, rotate_every_s, ..Default::default() };
-            visit.change::<rpc::SetKeyPolicy>(request).await?
-        }
-        "expiry" => {
-            let expires_at = fields::time("Expiry", visit.form("expires"), visit.clock.wall_ms())?;
-            let request = v1::SetKeyExpiryRequest { key, expires_at, ..Default::default() };
-            visit.change::<rpc::SetKeyExpiry>(request).await?
-        }
-        _ => return Err(PageError::nothing_here().into()),
-    };
-    let said = FlashMessage::done("changed", answer.replayed);
-    Ok(ConsoleResponse::go(&format!("{ROOT}/keys/{}?said={said}", answer.key_id)))
+    let present = [
+        // A browser would drop line breaks from the field, and so change a description that was not edited.
+        ("description", escape_hidden_chars(&key.description)),
+        ("labels", labels_of(&key).join("\n")),
+        ("rotate_days", fields::period_text(key.rotation.map_or(0, |it| it.every_s))),
+        ("expires", expiry.map(|at| at.to_string()).unwrap_or_default()),
+    ];
+    Ok(ConsoleResponse::page(&EditKeyPage { frame, key, may, present, visit }))
 }
 
 /// Requests only what the user has edited, so that the changes of others since the form was loaded are kept.
-fn texts(visit: &ConsoleRequest, key: String) -> Result<v1::UpdateKeyRequest, ConsoleError> {
+pub(super) async fn change(visit: &ConsoleRequest, key: &str) -> PageResult {
+    let edited = |field| {
+        Some(visit.form(field)).filter(|new| *new != visit.form(&format!("{field}_before")))
+    };
+
     let before = fields::labels(visit.form("labels_before"))?;
     let mut set_labels = fields::labels(visit.form("labels"))?;
-    let removed = before.keys().filter(|name| !set_labels.contains_key(*name));
-    let remove_labels = removed.cloned().collect();
+    let remove_labels =
+        before.keys().filter(|name| !set_labels.contains_key(*name)).cloned().collect();
     set_labels.retain(|name, value| before.get(name) != Some(value));
-    let description = Some(visit.form("description").to_owned());
-    let description = description.filter(|new| new != visit.form("description_before"));
-    Ok(v1::UpdateKeyRequest { key, description, set_labels, remove_labels, ..Default::default() })
+
+    let rotation = edited("rotate_days").map(|text| fields::period_s("Rotation period", text));
+    let expiry = edited("expires")
+        .map(|text| fields::time("Expiry", text, visit.form_time_ms()))
+        .transpose()?;
+
+    let unchanged = v1::ConfigureKeyRequest { key: key.to_owned(), ..Default::default() };
+    let request = v1::ConfigureKeyRequest {
+        description: edited("description").map(str::to_owned),
+        set_labels,
+        remove_labels,
+        rotate_every_s: rotation.transpose()?,
+        expires_at: expiry.flatten(),
+        never_expires: expiry == Some(None),
+        ..unchanged.clone()
+    };
+
+    if request != unchanged {
+        visit.change::<rpc::ConfigureKey>(request).await?;
+    }
+    Ok(ConsoleResponse::go(&url_of(key)))
 }

@@ -1,6 +1,6 @@
 //! The form that encrypts and decrypts a short text.
 
-use crate::display::name_of;
+use crate::display::full_name_of;
 use crate::error::{PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
@@ -26,10 +26,10 @@ struct EncryptPage<'a> {
 
 /// Shows the form, with the result if it was submitted.
 pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let (frame, key, may) = super::load(visit, key).await?;
+    let (frame, key, may) = super::load(visit, key, &["Encrypt", "Decrypt"]).await?;
     let mut page = EncryptPage {
         frame,
-        name: name_of(&key).to_owned(),
+        name: full_name_of(&key),
         id: key.id,
         may,
         // Browsers send every line break as CRLF.

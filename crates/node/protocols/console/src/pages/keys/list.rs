@@ -47,9 +47,20 @@ struct KeyListPage<'a> {
     /// The URL of the form for a new key, if the user can create one here.
     new_key: Option<String>,
     is_filtered: bool,
+    /// The IDs of the selected keys, which stay selected through a search.
+    selected: Vec<String>,
 }
 
 impl KeyListPage<'_> {
+    /// The selected keys that this page does not list.
+    fn selected_elsewhere(&self) -> Vec<&String> {
+        self.selected.iter().filter(|id| self.keys.iter().all(|row| row.key.id != **id)).collect()
+    }
+
+    fn count_elsewhere(&self) -> u64 {
+        self.selected_elsewhere().len() as u64
+    }
+
     fn age(&self, at: Option<&Timestamp>) -> String {
         time(at).map_or_else(|| "not recorded".to_owned(), |at| at.from(self.visit.clock.wall_ms()))
     }
@@ -163,6 +174,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let creates = selection.instances.iter().any(|it| viewer.creates_keys_in(it));
     let place = query_string(&[("instance", here.unwrap_or_default()), ("ring", selection.ring)]);
     let applied_ring = if selection.ring.is_empty() { "" } else { visit.query("ring") };
+    let selected = visit.query_values("key");
     let filters = ["ring", "search", "text", "state", "after"];
     Ok(ConsoleResponse::page(&KeyListPage {
         frame: PageLayout::new(visit, &viewer, "/keys"),
@@ -170,20 +182,24 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         instances: listable.iter().map(|it| (*it, Some(*it) == here)).collect(),
         rings,
         orders,
-        changes: offered_changes(&keys),
+        changes: offered_changes(&keys, !selected.is_empty()),
+        selected,
         keys,
         total: page.total,
         has_several_instances: listable.len() > 1,
         searched: some_names(&selection.instances),
         partly_visible: some_names(&partly_visible),
-        next: page.next.map(|after| visit.url_with(&[("ring", applied_ring), ("after", &after)])),
+        next: page
+            .next
+            .map(|after| visit.url_with(&[("ring", applied_ring), ("after", &after), ("key", "")])),
         new_key: creates.then(|| format!("{ROOT}/keys/new?{place}")),
         is_filtered: filters.iter().any(|it| !visit.query(it).is_empty()),
     }))
 }
 
-fn offered_changes(keys: &[KeyRow]) -> Vec<(&'static str, &'static str)> {
-    let is_offered = |change: &BulkAction| keys.iter().any(|row| row.changes.contains(change));
+fn offered_changes(keys: &[KeyRow], has_selection: bool) -> Vec<(&'static str, &'static str)> {
+    let is_offered =
+        |change: &BulkAction| has_selection || keys.iter().any(|row| row.changes.contains(change));
     let offered = BulkAction::ALL.into_iter().filter(is_offered);
     offered.map(|change| (change.verb(), selected::title(change))).collect()
 }

@@ -1,6 +1,7 @@
 //! The pages below `/console/keys`.
 
 mod actions;
+mod aliases;
 mod create;
 mod detail;
 mod edit;
@@ -16,6 +17,7 @@ mod usage_chart;
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, UserPermissions, Viewer};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -29,13 +31,15 @@ pub(super) async fn show(visit: &ConsoleRequest, path: &[&str]) -> PageResult {
         [key, "sign"] => signatures::show(visit, key).await,
         [key, "encrypt"] => encryption::show(visit, key).await,
         [key, "edit"] => edit::show(visit, key).await,
-        [key, action] => actions::ask(visit, key, action).await,
+        [key, "aliases"] => aliases::show(visit, key).await,
+        // A browser comes back here from a confirmation.
+        [key, action] if actions::find(action).is_ok() => Ok(ConsoleResponse::go(&url_of(key))),
         _ => Err(PageError::nothing_here().into()),
     }
 }
 
 pub(super) async fn submit(visit: &ConsoleRequest, path: &[&str]) -> PageResult {
-    let form = (path, visit.form(if path.last() == Some(&"edit") { "do" } else { "action" }));
+    let form = (path, visit.form("action"));
     visit.caller.set_operation(KeyForm::at(form));
     dispatch(form, visit).await
 }
@@ -49,11 +53,9 @@ conclave_front::routes! {
         Sign as Sign: ([key, "sign"], _) => signatures::show(visit, key).await,
         Decrypt as Decrypt: ([key, "encrypt"], "decrypt") => encryption::show(visit, key).await,
         Encrypt as Encrypt: ([key, "encrypt"], _) => encryption::show(visit, key).await,
-        EditTexts as UpdateKey: ([key, "edit"], "texts") => edit::change(visit, key).await,
-        AddAlias as AddAlias: ([key, "edit"], "add-alias") => edit::change(visit, key).await,
-        RemoveAlias as RemoveAlias: ([key, "edit"], "remove-alias") => edit::change(visit, key).await,
-        SetRotation as SetKeyPolicy: ([key, "edit"], "rotation") => edit::change(visit, key).await,
-        SetExpiry as SetKeyExpiry: ([key, "edit"], "expiry") => edit::change(visit, key).await,
+        Edit as ConfigureKey: ([key, "edit"], _) => edit::change(visit, key).await,
+        AddAlias as AddAlias: ([key, "aliases"], "add") => aliases::add(visit, key).await,
+        RemoveAlias as RemoveAlias: ([key, "aliases"], "remove") => aliases::remove(visit, key).await,
         Enable as EnableKey: ([key, code @ "enable"], _) => actions::act(visit, key, code).await,
         Rotate as RotateKey: ([key, code @ "rotate"], _) => actions::act(visit, key, code).await,
         CancelDeletion as CancelDeletion: ([key, code @ "cancel-deletion"], _) => actions::act(visit, key, code).await,
@@ -67,10 +69,15 @@ conclave_front::routes! {
     }
 }
 
-/// Reads what every form about a key needs.
+fn url_of(key: &str) -> String {
+    format!("{ROOT}/keys/{key}")
+}
+
+/// Reads what every form about a key needs. To see the form, the user must have one of its `actions`.
 async fn load(
     visit: &ConsoleRequest,
     key: &str,
+    actions: &[&str],
 ) -> Result<(PageLayout, v1::Key, UserPermissions), ConsoleError> {
     let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
     let (viewer, found, permitted) = try_join!(
@@ -80,5 +87,7 @@ async fn load(
     )?;
     let key = found.key.unwrap_or_default();
     let may = viewer.permissions(&permitted, Place::of_key(&key));
-    Ok((PageLayout::new(visit, &viewer, "/keys"), key, may))
+    // The node refuses a submission itself, with the role that it needs.
+    let is_offered = visit.is_change() || actions.iter().any(|action| may.has(action));
+    Ok((PageLayout::new(visit, &viewer, "/keys").only_if(is_offered)?, key, may))
 }

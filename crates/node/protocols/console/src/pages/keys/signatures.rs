@@ -1,6 +1,6 @@
 //! The form that makes and verifies signatures and MACs.
 
-use crate::display::name_of;
+use crate::display::full_name_of;
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
@@ -29,11 +29,11 @@ struct SignPage {
 
 /// Shows the form, with the result if it was submitted.
 pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let (frame, key, may) = super::load(visit, key).await?;
+    let (frame, key, may) = super::load(visit, key, &["Sign", "Verify"]).await?;
     let algorithm: Algorithm = key.algorithm.parse().map_err(|_| PageError::nothing_here())?;
     let mut page = SignPage {
         frame,
-        name: name_of(&key).to_owned(),
+        name: full_name_of(&key),
         id: key.id,
         hash: Hash::default_for(algorithm),
         may,

@@ -1,8 +1,8 @@
 //! The approval policy of one scope, and the forms that set it, remove it and accept its new approvers.
 
-use crate::display::{name_of, query_string};
+use crate::display::{counted, full_name_of, query_string};
 use crate::error::{ConsoleError, PageError, PageResult};
-use crate::layout::{FlashMessage, PageLayout};
+use crate::layout::PageLayout;
 use crate::pages::fields;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
@@ -29,15 +29,9 @@ struct PolicyPage {
     unaccepted: Vec<v1::Entitlement>,
     has_more_unaccepted: bool,
     has_objects: bool,
+    /// The number of keys that lack the policy of their instance.
+    uncovered_keys: u64,
     warning: String,
-}
-
-#[derive(Template)]
-#[template(path = "remove-policy.html")]
-struct RemovePolicyPage {
-    frame: PageLayout,
-    target: PolicyTarget,
-    policy: Option<v1::ApprovalPolicy>,
 }
 
 /// The cluster, instance or key whose policy a page is about.
@@ -45,7 +39,6 @@ struct PolicyTarget {
     scope: String,
     /// "cluster", "instance" or "key".
     kind: &'static str,
-    /// What the user must type to confirm a change.
     name: String,
     /// The key, if the scope is one and the user may read it.
     key: Option<v1::Key>,
@@ -65,6 +58,7 @@ struct PolicyForm {
     groups: String,
     signed: bool,
     security_keys: bool,
+    passkeys: bool,
     existing_keys: bool,
 }
 
@@ -86,16 +80,9 @@ impl PolicyTarget {
                 .into());
             }
         };
-        let name = key.as_ref().map_or(name, name_of).to_owned();
+        let name = key.as_ref().map_or_else(|| name.to_owned(), full_name_of);
         let query = query_string(&[("scope", scope)]);
         Ok(PolicyTarget { scope: scope.to_owned(), kind, name, key, query })
-    }
-
-    /// Like [`Self::of`], and checks that the user has typed the name.
-    async fn confirmed(visit: &ConsoleRequest) -> Result<PolicyTarget, ConsoleError> {
-        let target = PolicyTarget::of(visit).await?;
-        visit.check_typed_name(&target.name)?;
-        Ok(target)
     }
 
     fn place(&self) -> Place<'_> {
@@ -114,7 +101,8 @@ impl PolicyTarget {
         visit: &ConsoleRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ConsoleError> {
         let request = v1::GetApprovalPolicyRequest { scope: self.scope.clone() };
-        visit.call::<rpc::GetApprovalPolicy>(request).await
+        let caller = visit.caller.with_options(|options| options.counts_uncovered_keys = true);
+        Ok(caller.call::<rpc::GetApprovalPolicy>(request).await?)
     }
 }
 
@@ -146,6 +134,7 @@ impl PolicyForm {
                 role: visit.form("role").to_owned(),
                 signed: visit.ticked("signed"),
                 security_keys: visit.ticked("security_keys"),
+                passkeys: visit.ticked("passkeys"),
                 ..Default::default()
             },
             Some(present) => present.clone(),
@@ -172,6 +161,7 @@ impl PolicyForm {
             groups: typed("groups", policy.groups.join(", ")),
             signed: policy.signed,
             security_keys: policy.security_keys,
+            passkeys: policy.passkeys,
             existing_keys: visit.ticked("existing_keys"),
             preset: policy.preset,
         }
@@ -183,7 +173,7 @@ pub(in crate::pages) async fn show(visit: &ConsoleRequest) -> PageResult {
     let changes = viewer.may(Action::SetApprovalPolicy, target.place());
     // An Administrator can set the policy of a key, but cannot read the key.
     let is_known = !(changes && target.kind == "key" && target.key.is_none());
-    let v1::ApprovalPolicyAnswer { policy, has_objects, warning, .. } =
+    let v1::ApprovalPolicyAnswer { policy, has_objects, warning, uncovered_keys, .. } =
         if is_known { target.policy(visit).await? } else { Default::default() };
     let mut unaccepted = None;
     if target.kind != "cluster" && viewer.may(Action::ListAccess, target.place()) {
@@ -201,22 +191,21 @@ pub(in crate::pages) async fn show(visit: &ConsoleRequest) -> PageResult {
         changes,
         has_more_unaccepted: !unaccepted.next_cursor.is_empty(),
         has_objects,
+        uncovered_keys: uncovered_keys.unwrap_or_default(),
         warning,
         unaccepted: unaccepted.entitlements,
     }))
 }
 
-/// Shows what follows from removing a policy.
-pub(in crate::pages) async fn ask_to_remove(visit: &ConsoleRequest) -> PageResult {
-    let (frame, target) = try_join!(PageLayout::of(visit, "/policies"), PolicyTarget::of(visit))?;
-    let policy = target.policy(visit).await?.policy;
-    Ok(ConsoleResponse::page(&RemovePolicyPage { frame, target, policy }))
-}
-
 pub(in crate::pages) async fn set(visit: &ConsoleRequest) -> PageResult {
-    let target = PolicyTarget::confirmed(visit).await?;
+    let target = PolicyTarget::of(visit).await?;
     let problem = format!("Enter a number of approvers from 2 to {}.", ApprovalQuorum::MOST);
-    let existing_keys = visit.ticked("existing_keys");
+    // The API would read 0 as the default.
+    let life_s =
+        Some(fields::period_s("Time to approve", visit.form("life"))?).filter(|it| *it > 0);
+    let life_s =
+        life_s.ok_or_else(|| PageError::field("Time to approve: enter from 1h to 90 days."))?;
+
     let read = v1::GetApprovalPolicyRequest { scope: target.scope.clone() };
     let present = visit
         .find::<rpc::GetApprovalPolicy>(read)
@@ -230,17 +219,18 @@ pub(in crate::pages) async fn set(visit: &ConsoleRequest) -> PageResult {
         actions: ticked_actions(visit),
         approvers: visit.form("approvers").parse().map_err(|_| PageError::field(&problem))?,
         role: visit.form("role").to_owned(),
-        life_s: fields::period_s("Time to approve", visit.form("life"))?,
+        life_s,
         signed: visit.ticked("signed"),
         security_keys: visit.ticked("security_keys"),
-        unsigned: !visit.ticked("signed") && !visit.ticked("security_keys"),
+        passkeys: visit.ticked("passkeys").then_some(true),
+        unsigned: !["signed", "security_keys", "passkeys"].iter().any(|it| visit.ticked(it)),
         groups: visit
             .form("groups")
             .replace(',', " ")
             .split_whitespace()
             .map(str::to_owned)
             .collect(),
-        existing_keys,
+        existing_keys: visit.ticked("existing_keys"),
         // The form has every setting but these.
         grant_uses: present.grant_uses,
         grant_for_s: present.grant_for_s,
@@ -248,21 +238,16 @@ pub(in crate::pages) async fn set(visit: &ConsoleRequest) -> PageResult {
         replace: true,
         ..Default::default()
     };
-    let answer = visit.change::<rpc::SetApprovalPolicy>(request).await?;
-    let said = match (answer.uncovered_keys.unwrap_or_default(), existing_keys) {
-        (0, _) => "approval-policy-set",
-        (_, true) => "approval-policy-spreads",
-        (_, false) => "approval-policy-for-new-keys",
-    };
-    Ok(done(&target, said, &answer))
+    visit.change::<rpc::SetApprovalPolicy>(request).await?;
+    Ok(ConsoleResponse::go(&policy_url(&target.scope)))
 }
 
 pub(in crate::pages) async fn remove(visit: &ConsoleRequest) -> PageResult {
-    let target = PolicyTarget::confirmed(visit).await?;
+    let target = PolicyTarget::of(visit).await?;
     let request =
         v1::RemoveApprovalPolicyRequest { scope: target.scope.clone(), ..Default::default() };
-    let answer = visit.change::<rpc::RemoveApprovalPolicy>(request).await?;
-    Ok(done(&target, "approval-policy-removed", &answer))
+    visit.change::<rpc::RemoveApprovalPolicy>(request).await?;
+    Ok(ConsoleResponse::go(&policy_url(&target.scope)))
 }
 
 /// Accepts the one role or credential that the form names, and none that its principal has gained since.
@@ -275,17 +260,6 @@ pub(in crate::pages) async fn accept(visit: &ConsoleRequest) -> PageResult {
         indexes: vec![visit.form("index").parse().map_err(|_| PageError::field(problem))?],
         ..Default::default()
     };
-    let answer = visit.change::<rpc::AcceptApprovers>(request).await?;
-    Ok(done(&target, "accepted", &answer))
-}
-
-fn done(
-    target: &PolicyTarget,
-    said: &'static str,
-    answer: &v1::ApprovalPolicyAnswer,
-) -> ConsoleResponse {
-    ConsoleResponse::go_saying(
-        &policy_url(&target.scope),
-        FlashMessage::done(said, answer.replayed),
-    )
+    visit.change::<rpc::AcceptApprovers>(request).await?;
+    Ok(ConsoleResponse::go(&policy_url(&target.scope)))
 }

@@ -1,6 +1,7 @@
 //! Changes the selected keys, and reports the result for each. Keys that need approval share a request.
 
-use super::selection::{KeyResult, SelectedKey, Selection, key_count, title};
+use super::selection::{KeyResult, SelectedKey, Selection, change_key, key_count, title};
+use crate::display::KeyStateLabel;
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
@@ -8,6 +9,9 @@ use crate::response::ConsoleResponse;
 use crate::viewer::Viewer;
 use askama::Template;
 use conclave_core::approvals::bulk::model::BulkAction;
+use conclave_core::machine::consequences::{Consequence, Consequences};
+use conclave_core::ports::preview::Preview;
+use conclave_formats::metadata;
 use conclave_front::InProcessClient;
 use conclave_proto::{rpc, v1};
 use std::collections::BTreeMap;
@@ -39,7 +43,7 @@ pub(in crate::pages) async fn apply(visit: &ConsoleRequest) -> PageResult {
     let viewer = Viewer::of(visit).await?;
     let mut selection = Selection::read(visit, &viewer).await?;
     let count = key_count(selection.keys.len());
-    if selection.is_dangerous() && visit.form("name") != count {
+    if selection.is_dangerous() && visit.form("typed") != count {
         let message = format!("The text does not match. Type {count} to confirm.");
         return Err(PageError::field(&message).into());
     }
@@ -50,13 +54,27 @@ pub(in crate::pages) async fn apply(visit: &ConsoleRequest) -> PageResult {
             request_approval(&caller(visit, batch, keys[0])?, selection.change, keys).await;
         }
     }
-    for key in &mut selection.keys {
-        if key.is_planned() {
-            key.result =
-                change_key(&caller(visit, Batch::Key, key)?, selection.change, key.id).await;
-        }
+    let accepted = Consequence::parse_list(visit.form("accepted")).unwrap_or_default();
+    let accepted: Consequences = accepted.into_iter().collect();
+    for key in selection.keys.iter_mut().filter(|key| key.is_planned()) {
+        let (caller, is_accepted) = (caller(visit, Batch::Key, key)?, move |it: &Preview| {
+            accepted.includes(it.consequences)
+        });
+        key.result = match change_key(&caller, selection.change, key.id, is_accepted).await {
+            Ok(Ok(_)) => KeyResult::Changed,
+            Ok(Err(_)) => KeyResult::Failed(PageError::other_effect()),
+            Err(ConsoleError::Waits(approval)) => KeyResult::Waiting(approval),
+            Err(ConsoleError::Refused(error)) => KeyResult::Failed(error),
+            // The same form continues with the remaining keys.
+            Err(error) => return Err(error),
+        };
     }
 
+    // The page shows each key as it is now, also if it is loaded again much later.
+    let present = Selection::read(visit, &viewer).await?.keys;
+    for (key, present) in selection.keys.iter_mut().zip(present) {
+        key.key = present.key;
+    }
     report(PageLayout::new(visit, &viewer, "/keys"), selection)
 }
 
@@ -83,6 +101,9 @@ fn caller(
     let request_id = Uuid::from_u128(form_id.as_u128() ^ batch_id);
 
     let mut caller = visit.with_reason(visit.within(&first.key.instance)?)?;
+    if let Ok(names) = visit.form("accepted").parse() {
+        caller.set(metadata::ACCEPT, names);
+    }
     caller.derive_request_ids(move |_, _| request_id.to_string());
     Ok(caller)
 }
@@ -117,26 +138,6 @@ async fn request_approval(
                 key.result = failed.clone();
             }
         }
-    }
-}
-
-async fn change_key(caller: &InProcessClient, change: BulkAction, id: Uuid) -> KeyResult {
-    let request = v1::KeyRequest { key: id.to_string(), ..Default::default() };
-    let answer = match change {
-        BulkAction::Enable => caller.change::<rpc::EnableKey>(request).await,
-        BulkAction::Disable => caller.change::<rpc::DisableKey>(request).await,
-        BulkAction::Rotate => caller.change::<rpc::RotateKey>(request).await,
-    };
-
-    match answer {
-        Ok(answer) if answer.replayed => {
-            KeyResult::LeftOut("this form has already changed it".to_owned())
-        }
-        Ok(_) => KeyResult::Changed,
-        Err(error) => match error.pending_approval() {
-            Some(approval) => KeyResult::Waiting(approval.to_owned()),
-            None => KeyResult::Failed(error.into()),
-        },
     }
 }
 

@@ -1,7 +1,7 @@
 //! The page that shows what a change will do to each selected key.
 
-use super::selection::{KeyResult, SelectedKey, Selection, key_count, title};
-use crate::display::{HtmlTime, counted, sentence, some_names, time};
+use super::selection::{KeyResult, SelectedKey, Selection, change_key, key_count, title};
+use crate::display::{HtmlDescription, HtmlTime, counted, some_names, time};
 use crate::error::{ConsoleError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
@@ -10,10 +10,15 @@ use crate::viewer::{Place, Viewer};
 use askama::Template;
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::bulk::model::BulkAction;
+use conclave_core::ports::preview::Preview;
+use conclave_formats::consequence::Consequence;
 use conclave_proto::{rpc, v1};
 use conclave_report::key::impact::{after_stop, user_name};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
+
+/// The number of previews that run at once. That of a rotation generates a key.
+const CONCURRENT_PREVIEWS: usize = 8;
 
 #[derive(Template)]
 #[template(path = "selected-keys.html")]
@@ -21,96 +26,88 @@ struct ConfirmationPage<'a> {
     frame: PageLayout,
     selection: &'a Selection,
     title: &'static str,
-    effect: &'static str,
     planned: Vec<PlannedKey<'a>>,
+    /// The names of the other keys, each with why it is left out.
+    left_out: Vec<(&'a str, String)>,
     /// The number of planned keys, such as "3 keys".
     count: String,
     /// Only the planned keys are submitted, so a key that is shown as left out stays unchanged.
     ids: String,
-    needs_approval: bool,
-}
-
-impl ConfirmationPage<'_> {
-    /// Whether the page warns of that consequence, which its button then accepts.
-    fn misses_rows(&self) -> bool {
-        self.selection.change == BulkAction::Rotate
-            && self.planned.iter().any(|key| !key.warnings.is_empty())
-    }
+    /// The consequences that the page warns of, which its button then accepts.
+    accepted: String,
 }
 
 struct PlannedKey<'a> {
     selected: &'a SelectedKey,
     is_readable: bool,
     last_used: Option<HtmlTime>,
-    approvers: u32,
-    warnings: Vec<String>,
+    preview: Preview,
+    dependents: Vec<String>,
 }
 
 pub(in crate::pages) async fn ask(visit: &ConsoleRequest) -> PageResult {
     let viewer = Viewer::of(visit).await?;
     let selection = Selection::read(visit, &viewer).await?;
-    let change = selection.change;
 
-    let mut plans = Vec::new();
-    for key in selection.keys.iter().filter(|key| key.is_planned()) {
-        plans.push(plan(visit, &viewer, change, key));
+    let (mut planned, mut left_out) = (Vec::new(), Vec::new());
+    for keys in selection.keys.chunks(CONCURRENT_PREVIEWS) {
+        let plans: Vec<_> =
+            keys.iter().map(|key| plan(visit, &viewer, selection.change, key)).collect();
+        for (key, plan) in keys.iter().zip(try_join_all(plans).await?) {
+            match plan {
+                Ok(plan) => planned.push(plan),
+                Err(why) => left_out.push((key.name.as_str(), why)),
+            }
+        }
     }
-    let planned = try_join_all(plans).await?;
-    let ids: Vec<_> = planned.iter().map(|key| key.selected.id.to_string()).collect();
 
+    let ids: Vec<_> = planned.iter().map(|key| key.selected.id.to_string()).collect();
+    let accepted: BTreeSet<_> =
+        planned.iter().flat_map(|key| key.preview.consequences.iter()).collect();
     Ok(ConsoleResponse::page(&ConfirmationPage {
         frame: PageLayout::new(visit, &viewer, "/keys"),
         selection: &selection,
-        title: title(change),
-        effect: effect(change),
+        title: title(selection.change),
         count: key_count(planned.len()),
         ids: ids.join(","),
-        needs_approval: planned.iter().any(|key| key.approvers > 1),
+        accepted: Consequence::list(accepted),
         planned,
+        left_out,
     }))
 }
 
-fn effect(change: BulkAction) -> &'static str {
-    match change {
-        BulkAction::Enable => {
-            "The keys will be usable again, including any that were disabled on purpose."
-        }
-        BulkAction::Disable => {
-            "The keys will stop working immediately on every node. You can enable them again."
-        }
-        BulkAction::Rotate => {
-            "Each key will get a new version for new data. Older versions will still decrypt or verify."
-        }
-    }
-}
-
+/// The inner error says why the key is left out.
 async fn plan<'a>(
     visit: &ConsoleRequest,
     viewer: &Viewer,
     change: BulkAction,
     selected: &'a SelectedKey,
-) -> Result<PlannedKey<'a>, ConsoleError> {
+) -> Result<Result<PlannedKey<'a>, String>, ConsoleError> {
+    if let KeyResult::LeftOut(why) = &selected.result {
+        return Ok(Err(format!("{why}.")));
+    }
+
+    // A refused form has a request ID, with which the node would answer the preview as a repetition.
+    let mut caller = visit.caller.clone();
+    caller.derive_request_ids(|_, _| String::new());
+    let preview = match change_key(&caller, change, selected.id, |_| false).await {
+        Ok(preview) => preview.err().unwrap_or_default(),
+        Err(ConsoleError::Refused(error)) => return Ok(Err(error.message)),
+        Err(error) => return Err(error),
+    };
+
     let key = &selected.key;
-    let place = Place::of_key(key);
-    let is_readable = viewer.may(Action::GetKey, place);
-
-    let scope = v1::ListPermissionsRequest { scope: format!("key:{}", key.id) };
-    let permitted = visit.call::<rpc::ListPermissions>(scope).await?;
-    let approvers = viewer.permissions(&permitted, place).approvers(&change.action().to_string());
-
-    let warnings = match change {
-        BulkAction::Disable if is_readable => {
+    let is_readable = viewer.may(Action::GetKey, Place::of_key(key));
+    let dependents = match preview.ended_key {
+        Some(_) if is_readable => {
             let request = v1::GetKeyRequest { key: key.id.clone() };
             dependents(key, &visit.call::<rpc::GetImpact>(request).await?)
         }
-        BulkAction::Disable => vec!["Your roles do not show who uses this key.".to_owned()],
-        BulkAction::Rotate if !key.rotation_warning.is_empty() => {
-            vec![sentence(&key.rotation_warning)]
-        }
-        BulkAction::Rotate | BulkAction::Enable => Vec::new(),
+        Some(_) => vec!["Your roles do not show who uses this key.".to_owned()],
+        None => Vec::new(),
     };
     let last_used = time(key.last_used_at.as_ref());
-    Ok(PlannedKey { selected, is_readable, last_used, approvers, warnings })
+    Ok(Ok(PlannedKey { selected, is_readable, last_used, preview, dependents }))
 }
 
 /// Summarizes who depends on a key. The key's own page has the details.

@@ -1,16 +1,18 @@
 //! Reads which keys are selected, and which of them a change leaves out.
 
+use crate::change::attempt;
 use crate::display::{KeyStateLabel, counted};
 use crate::error::{ConsoleError, PageError};
-use crate::pages::sign_in::within_console;
 use crate::request::ConsoleRequest;
-use crate::response::ROOT;
+use crate::response::{ROOT, within_console};
 use crate::viewer::{Place, Viewer};
 use conclave_core::access::lookup_purpose::LookupPurpose;
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::bulk::model::BulkAction;
+use conclave_core::ports::preview::Preview;
 use conclave_formats::names::qualified;
-use conclave_proto::v1;
+use conclave_front::InProcessClient;
+use conclave_proto::{rpc, v1};
 use conclave_report::key::bulk::{self, Exclusion};
 use futures::future::try_join_all;
 use uuid::Uuid;
@@ -54,8 +56,11 @@ impl Selection {
         })?;
         let keys = ids(visit)?.into_iter().map(|id| SelectedKey::read(visit, viewer, change, id));
 
-        let back = match visit.given("back") {
-            "" => format!("{ROOT}/keys"),
+        // The list's form has sent its filters along with the selection.
+        let is_filter = |pair: &&str| !pair.starts_with("key=") && !pair.starts_with("do=");
+        let filters: Vec<_> = visit.raw_query().split('&').filter(is_filter).collect();
+        let back = match visit.form("list") {
+            "" => format!("{ROOT}/keys?{}", filters.join("&")),
             url => within_console(url).to_owned(),
         };
         Ok(Selection { change, keys: try_join_all(keys).await?, back })
@@ -80,13 +85,30 @@ impl SelectedKey {
             return Ok(SelectedKey { id, name: id.to_string(), key: v1::Key::default(), result });
         };
 
-        let result = exclusion(viewer, change, &key).map_or(KeyResult::Planned, KeyResult::LeftOut);
+        // A repeated submission finds the keys in the state that it has given them.
+        let left_out = exclusion(viewer, change, &key, visit.is_change());
+        let result = left_out.map_or(KeyResult::Planned, KeyResult::LeftOut);
         let name = qualified::key(&key.instance, &key.aliases, &key.id);
         Ok(SelectedKey { id, name, key, result })
     }
 
     pub(super) fn is_planned(&self) -> bool {
         matches!(self.result, KeyResult::Planned)
+    }
+}
+
+/// Makes the change to one key, if `goes_ahead` accepts its preview.
+pub(super) async fn change_key(
+    caller: &InProcessClient,
+    change: BulkAction,
+    id: Uuid,
+    goes_ahead: impl Fn(&Preview) -> bool + Send + Sync + 'static,
+) -> Result<Result<v1::KeyAnswer, Preview>, ConsoleError> {
+    let request = v1::KeyRequest { key: id.to_string(), ..Default::default() };
+    match change {
+        BulkAction::Enable => attempt::<rpc::EnableKey>(caller, request, goes_ahead).await,
+        BulkAction::Disable => attempt::<rpc::DisableKey>(caller, request, goes_ahead).await,
+        BulkAction::Rotate => attempt::<rpc::RotateKey>(caller, request, goes_ahead).await,
     }
 }
 
@@ -110,7 +132,12 @@ pub(super) fn key_count(count: usize) -> String {
 }
 
 /// Returns why the change leaves the key out, if it does.
-fn exclusion(viewer: &Viewer, change: BulkAction, key: &v1::Key) -> Option<String> {
+fn exclusion(
+    viewer: &Viewer,
+    change: BulkAction,
+    key: &v1::Key,
+    is_submitted: bool,
+) -> Option<String> {
     if !permitted_changes(viewer, key).contains(&change) {
         return Some("your roles do not permit this change".to_owned());
     }
@@ -120,6 +147,7 @@ fn exclusion(viewer: &Viewer, change: BulkAction, key: &v1::Key) -> Option<Strin
         Exclusion::DeletedObject => {
             "it is a deleted KMIP object; enable it on its own page".to_owned()
         }
+        Exclusion::State if is_submitted => return None,
         Exclusion::State => format!("its state is {}", KeyStateLabel(key.state())),
     })
 }
@@ -127,10 +155,7 @@ fn exclusion(viewer: &Viewer, change: BulkAction, key: &v1::Key) -> Option<Strin
 /// Returns the IDs from the confirmation's field `keys`, or else from the list's checkboxes.
 fn ids(visit: &ConsoleRequest) -> Result<Vec<Uuid>, PageError> {
     let given: Vec<String> = match visit.form("keys") {
-        "" => form_urlencoded::parse(visit.raw_query().as_bytes())
-            .filter(|(name, _)| name == "key")
-            .map(|(_, id)| id.into_owned())
-            .collect(),
+        "" => visit.query_values("key"),
         keys => keys.split(',').take(MAX_KEYS + 1).map(str::to_owned).collect(),
     };
     if given.is_empty() {
