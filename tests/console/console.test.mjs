@@ -113,7 +113,9 @@ test("for every role, each link works, each count equals its list, and viewing l
         assert.deepEqual(problems, [], name);
         assert.ok(pages.length >= sections.length, name);
         assert.equal(counts.some((it) => it > 0), hasCounts, name);
-        if (["viewer", "rewrapper", "auditor", "operator", "lists-only", "no-role"].includes(name)) assert.deepEqual(withForms, [], name);
+        // Everybody can ask for access and create a passkey.
+        const changes = withForms.filter((it) => !/^\/console\/(access\/ask|passkeys)/.test(it));
+        if (["viewer", "rewrapper", "auditor", "operator", "lists-only", "no-role"].includes(name)) assert.deepEqual(changes, [], name);
         for (const path of isFullScale ? oneOfEachKind(pages) : []) {
             await page.goto(`${here}${path}`);
             await checkAccessibility(page);
@@ -166,8 +168,8 @@ for (const javaScriptEnabled of [true, false]) {
         await signIn(wants, mary);
         await signIn(agrees, max);
         await open(wants, name, "vault");
-        await wants.getByText("requires 2 approvals").first().waitFor();
         await press(wants, "Request deletion…");
+        await wants.getByText("Waits for approval").waitFor();
         await wants.getByLabel("Reason").fill("<i>moved</i> to CHG-7");
         await confirm(wants, `vault/${name}`);
         await said(wants, "Open. It needs 1 more approval");
@@ -177,7 +179,7 @@ for (const javaScriptEnabled of [true, false]) {
         await agrees.getByText("<i>moved</i> to CHG-7").waitFor();
         await agrees.getByRole("heading", { name: "Key usage in the last 30 days" }).waitFor();
         await agrees.getByRole("heading", { name: "What cannot be undone" }).waitFor();
-        await approve(agrees, name);
+        await approve(agrees, `vault/${name}`);
         await open(wants, name, "vault&state=destroyed");
         await change(wants, "Restore");
         await heading(wants, `${name} Enabled`);
@@ -185,7 +187,7 @@ for (const javaScriptEnabled of [true, false]) {
         asks("--instance", "vault", "key", "delete", name, "--yes");
         await agrees.goto(`${here}/console/approvals`);
         await press(agrees, new RegExp(`^Delete .*${name}`));
-        await approve(agrees, name);
+        await approve(agrees, `vault/${name}`);
         await open(agrees, name, "vault&state=destroyed");
         await endanger(agrees, `vault/${name}`, "Purge");
         await heading(agrees, "Erasure");
@@ -286,7 +288,7 @@ test("a key is edited with the keyboard alone, and keeps what others have change
     const confirmed = async (button) => {
         await activate(page.getByRole("button", { name: button }));
         await activate(page.getByRole("button", { name: "Confirm" }));
-        await heading(page, /^(default\/edited|Aliases of)/);
+        await heading(page, /^(edited|default\/edited|Aliases of)/);
         return cli("key", "show", "edited").key;
     };
     const type = async (fields) => {
@@ -391,7 +393,7 @@ test("a text is encrypted and decrypted, and a purged key leads to its receipts"
     assert.equal(await page.getByLabel("Ciphertext").inputValue(), ciphertext, "Enter does not encrypt");
 
     await page.goto(`${here}/console/approvals/${asks("--instance", "vault", "key", "delete", "tried", "--yes")}`);
-    await approve(page, "tried");
+    await approve(page, "vault/tried");
     await open(page, "tried", "vault&state=destroyed");
     await press(page, "Purge…");
     await page.getByText(`Keep the key's ID, ${id}.`).waitFor();
@@ -444,7 +446,7 @@ test("a security officer takes a principal from its creation to its end", async 
     await change(page, /^Revoke .*corp:abel-1/);
     await change(page, "Revoke the token");
     await change(page, "Remove from clerks");
-    await change(page, "Disable…");
+    await change(page, "Disable…", "abel");
     await heading(page, "abel Disabled");
     assert.deepEqual((({ disabled, groups, credentials }) => [disabled, groups, credentials])(shown()), [true, [], []]);
     await page.goto(`${here}/console/access`);
@@ -471,14 +473,14 @@ test("an approval policy is set, guards a final deletion, and is removed with ap
     await refused(wants, "eligible approvers: none");
     assert.ok(await securityKeys.isChecked());
     await securityKeys.uncheck();
-    await change(wants, "Set policy");
+    await change(wants, "Set policy", "deeds");
     const policy = () => cli("policy", "list", "instance:deeds").policies[0] ?? null;
     assert.deepEqual((({ operations, approvers, ttl_s }) => [operations, approvers, ttl_s])(policy()), [["DeleteKey", "ExportKey"], 2, 2 * 86_400]);
 
     await agrees.goto(`${here}/console/approvals/${asks("--instance", "deeds", "key", "delete-now", "old", "--yes")}`);
     await agrees.getByText("can never be decrypted again").waitFor();
     await agrees.getByText(`Keep the key's ID, ${id}.`).waitFor();
-    await approve(agrees, "old");
+    await approve(agrees, "deeds/old");
 
     await press(wants, "Remove…");
     await wants.getByLabel("Reason").fill("CHG-9");
@@ -630,6 +632,7 @@ test("every kind of page can be read by everybody, in light, in the dark and on 
     await checkAccessibility(page, "sign-in");
     await signIn(page, mary);
     await open(page, "hostile");
+    await page.getByLabel("even though resources are registered").check();
     await press(page, "Request deletion…");
     await heading(page, "Confirm the change");
     await checkAccessibility(page, "confirmation");

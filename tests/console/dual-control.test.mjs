@@ -134,7 +134,6 @@ test("three taps lead from the mail to a signed approval, which other programs v
     await phone.getByText("signed with a passkey").waitFor();
 
     const [bundle, trusted, signature] = ["bundle.json", "trusted", "approval.sig"].map((name) => `${dir}/${name}`);
-    const managersKey = cli("principal", "show", "dev-manager").principal.credentials.find((it) => it.kind.includes("signing"));
     writeFileSync(trusted, `approver-1 ${publicKey}\n`);
     run(["audit", "export", "--out", `${dir}/evidence`]);
     const records = readFileSync(`${dir}/evidence/changes.jsonl`, "utf8").trim().split("\n").map((line) => JSON.parse(line));
@@ -151,7 +150,8 @@ test("three taps lead from the mail to a signed approval, which other programs v
 
     run(["approval", "show", id, "--bundle", bundle]);
     assert.throws(() => run(["approval", "verify", bundle, "--trust", trusted]), { status: 1 }, "one of two keys is trusted");
-    writeFileSync(trusted, `approver-1 ${publicKey}\ndev-manager ${managersKey.id.split(":").pop()}\n`);
+    const managersKey = execFileSync("ssh-keygen", ["-y", "-f", `${dir}/manager.sign-key`], { encoding: "utf8" });
+    writeFileSync(trusted, `approver-1 ${publicKey}\ndev-manager ${managersKey}`);
     for (const evidence of [[bundle], [`${dir}/evidence`, "--approval", id]]) {
         assert.match(String(run(["-o", "table", "approval", "verify", ...evidence, "--trust", trusted])), /passkey/);
     }
@@ -181,12 +181,12 @@ test("a signature for another request or origin, or without user verification, i
         }, { authenticator_data: response.authenticatorData, client_data: response.clientDataJSON, signature: response.signature });
     };
     for (const wrong of [{ signed: otherChallenge }, { at: onLocalhost(1) }, { userVerification: "discouraged" }]) {
+        await device.send("setUserVerified", { isUserVerified: !wrong.userVerification });
         await submit(wrong);
         await refused(phone, /signature/);
         assert.deepEqual([requestOf(id).state, requestOf(other).state], ["open", "open"], JSON.stringify(wrong));
     }
 
-    await device.send("setUserVerified", { isUserVerified: false });
     await press(phone, "Approve with a passkey");
     await phone.getByText("Your device did not use a passkey").waitFor();
     await device.send("setUserVerified", { isUserVerified: true });
@@ -239,6 +239,9 @@ test("a team's lead sees its services and its audit log, and nothing else", asyn
     assert.match(records, /shop\/cards/);
     assert.doesNotMatch(records, /payroll/);
     await checkAccessibility(page, "team-audit");
+    const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download report")]);
+    const report = readFileSync(await download.path(), "utf8");
+    assert.deepEqual([report.includes("cards"), report.includes("payroll")], [true, false]);
 });
 
 test("long and similar names are whole at every width", async () => {

@@ -1,6 +1,7 @@
 //! What a node says about a change before a person confirms it.
 
 use crate::ids::KeyId;
+use crate::machine::command::Scope;
 use crate::machine::consequences::Consequences;
 use std::sync::Arc;
 
@@ -27,6 +28,8 @@ pub struct Preview {
     pub wait: Option<Wait>,
     /// The name of the key, principal, instance or cluster that it is about.
     pub target: String,
+    /// What it is about, whichever name that has by the time of the confirmation.
+    pub scope: Option<Scope>,
     /// The key that it stops, destroys or purges.
     pub ended_key: Option<KeyId>,
     /// Whether it seals the cluster.

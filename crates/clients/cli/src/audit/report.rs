@@ -9,7 +9,7 @@ use crate::io::value_formats::{counted, parse_time};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_report::collect::{Period, Source, collect};
-use conclave_report::output::{Format, Report, ReportError, Section, Spool, read_piped};
+use conclave_report::output::{Format, Report, ReportError, Section, Spool, read_json};
 use indicatif::{ProgressBar, ProgressFinish};
 use parking_lot::Mutex;
 use prost_types::Timestamp;
@@ -125,7 +125,8 @@ impl Cluster {
     /// The Auditor of an instance cannot read the whole log, so the node computes the report.
     async fn report_of_team(&self, period: Period) -> Result<Report, CliError> {
         let request = v1::GetInstanceReportRequest { from: period.since, before: period.until };
-        Ok(read_piped(self.client.get_instance_report(request).await?.json.as_bytes())?)
+        let json = self.client.get_instance_report(request).await?.json;
+        Ok(read_json(json.as_bytes(), Spool::on_disk())?)
     }
 }
 

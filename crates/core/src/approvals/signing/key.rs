@@ -131,12 +131,13 @@ impl SigningKey {
     /// Reads the Base64 that follows the type in an OpenSSH public key line. It can be wrapped, and be followed by text.
     pub fn from_openssh_base64(text: &str) -> Result<Self, SigningKeyError> {
         let is_base64 = |c: char| c.is_ascii_alphanumeric() || "+/=".contains(c);
+        let own_words = text.split_whitespace().take_while(|word| !Self::SSH_TYPES.contains(word));
 
         // Only the contents show where the key ends and a comment begins, so try each length.
         for length in (4..=BASE64_CHARS).step_by(4) {
             let base64 = unwrap_fixed(text, length, is_base64);
             let Ok(blob) = BASE64.decode(base64.as_bytes()) else { continue };
-            match Self::from_ssh(&blob, text.split_whitespace()) {
+            match Self::from_ssh(&blob, own_words.clone()) {
                 Err(SigningKeyError::Damaged) => {}
                 decided => return decided,
             }

@@ -8,8 +8,13 @@ pub(super) const SIGNATURE_TYPE: &str = "webauthn-sk-ecdsa-sha2-nistp256@openssh
 
 /// The flag with which an authenticator reports that it has checked a PIN, a fingerprint or a face.
 pub(super) const USER_VERIFIED: u8 = 0x04;
+const CAN_BE_BACKED_UP: u8 = 0x08;
+const IS_BACKED_UP: u8 = 0x10;
 const HAS_ATTESTED_DATA: u8 = 0x40;
 const HAS_EXTENSIONS: u8 = 0x80;
+
+/// Some browsers on Android escape the slashes of the origin. OpenSSH looks for the origin as the signature spells it.
+const ESCAPED_SLASHES: &str = r"\/\/";
 
 // An audit record holds many signatures. Browsers write about 200 to 360 bytes of client data.
 const CLIENT_DATA_BYTES: usize = 512;
@@ -38,6 +43,9 @@ impl Assertion<'_> {
         let (r, rest) = der_value(numbers)?;
         let (s, _) = der_value(rest)?;
 
+        let escaped = origin.replace("//", ESCAPED_SLASHES);
+        let origin = if contains(self.client_data, &escaped) { &escaped } else { origin };
+
         Ok([
             wire::strings(&[SIGNATURE_TYPE.as_bytes(), &wire::strings(&[r, s])]),
             flags_and_counter.to_vec(),
@@ -45,6 +53,10 @@ impl Assertion<'_> {
         ]
         .concat())
     }
+}
+
+fn contains(data: &[u8], text: &str) -> bool {
+    data.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
 /// Splits off a value of less than 128 bytes. A wrong one makes a signature that fails to verify.
@@ -55,32 +67,39 @@ fn der_value(der: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
 
 /// The end of a passkey's signature.
 pub(super) struct BrowserFields<'a> {
-    pub(super) origin: &'a str,
+    spelled_origin: &'a str,
     pub(super) client_data: &'a [u8],
     pub(super) extensions: &'a [u8],
 }
 
 impl<'a> BrowserFields<'a> {
     pub(super) fn read(reader: &mut Reader<'a>, flags: u8) -> Result<Self, Malformed> {
-        let (origin, client_data, extensions) =
+        let (spelled_origin, client_data, extensions) =
             (reader.text()?, reader.string()?, reader.string()?);
 
         let is_valid = flags & HAS_ATTESTED_DATA == 0
+            && (flags & IS_BACKED_UP == 0 || flags & CAN_BE_BACKED_UP != 0)
             && (flags & HAS_EXTENSIONS == 0) == extensions.is_empty()
             && client_data.len() <= CLIENT_DATA_BYTES
             && extensions.len() <= EXTENSION_BYTES;
-        if is_valid { Ok(Self { origin, client_data, extensions }) } else { Err(Malformed) }
+        if is_valid { Ok(Self { spelled_origin, client_data, extensions }) } else { Err(Malformed) }
+    }
+
+    pub(super) fn origin(&self) -> String {
+        self.spelled_origin.replace(ESCAPED_SLASHES, "//")
     }
 
     /// Whether a page of the origin, in no frame of another site, has asked to sign `challenge`. The specification fixes
     /// the start of the client data, so that this takes no JSON parser.
     pub(super) fn answer(&self, challenge: &[u8]) -> bool {
-        let (challenge, origin) = (BASE64URL_NOPAD.encode(challenge), self.origin);
+        let (challenge, origin) = (BASE64URL_NOPAD.encode(challenge), self.spelled_origin);
         let start =
             format!(r#"{{"type":"webauthn.get","challenge":"{challenge}","origin":"{origin}""#);
 
         let rest = self.client_data.strip_prefix(start.as_bytes());
-        rest.is_some_and(|rest| !rest.starts_with(br#","crossOrigin":true"#))
+        rest.is_some_and(|rest| {
+            !contains(rest, r#""crossOrigin":true"#) && !contains(rest, r#""topOrigin""#)
+        })
     }
 }
 

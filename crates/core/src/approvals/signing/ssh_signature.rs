@@ -83,7 +83,8 @@ impl<'a> SshSignature<'a> {
         let browser = is_of_browser.then(|| BrowserFields::read(&mut inner, flags)).transpose()?;
         inner.finish()?;
 
-        let key = SigningKey::from_ssh(public_key, browser.as_ref().map(|it| it.origin))?;
+        let origin = browser.as_ref().map(BrowserFields::origin);
+        let key = SigningKey::from_ssh(public_key, origin.as_deref())?;
         let own_kind = if key.is_passkey() { passkey::SIGNATURE_TYPE } else { key.ssh_type() };
         if kind != own_kind || state.is_some() != key.application.is_some() {
             return Err(SignatureError::Damaged);

@@ -18,7 +18,9 @@ async function create({ user }) {
             authenticatorSelection: { residentKey: "required", requireResidentKey: true, userVerification: "required" },
         },
     });
-    return { public_key: response.getPublicKey() };
+    const key = response.getPublicKey();
+    if (!key?.byteLength) throw new Error("This password manager gave no public key. Delete its new passkey, and update it or use another.");
+    return { public_key: key };
 }
 
 /** Returns the fields of the form for an approval. */
@@ -44,7 +46,7 @@ function offer(button, askDevice) {
             for (const [name, value] of Object.entries(fields)) button.form.elements[name].value = text(value);
             button.form.submit();
         } catch (error) {
-            problem.textContent = `Your device did not use a passkey, so nothing was changed. It needs a screen lock or a PIN. ${error.message}`;
+            problem.textContent = `Your device did not use a passkey, so nothing was changed. It needs a screen lock or a PIN, and P-256 keys. ${error.message}`;
             button.disabled = false;
         }
     });

@@ -6,21 +6,24 @@
 use crate::error::{ConsoleError, PageError};
 use crate::request::ConsoleRequest;
 use conclave_core::ports::preview::{Confirmation, Preview};
-use conclave_formats::consequence::Consequence;
+use conclave_formats::Reason;
 use conclave_front::InProcessClient;
 use conclave_proto::rpc::{Change, Rpc};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
-/// What a user confirms. Unlike the preview's sentences, it has neither times nor new IDs, which differ in each dry run.
+/// Returns a digest of what a user confirms. It leaves out the times and counts that can differ in each dry run.
 pub(crate) fn terms(preview: &Preview) -> String {
-    let flags = [
-        (true, if preview.wait.is_some() { "waits" } else { "now" }),
-        (preview.irreversible.is_some(), "irreversible"),
-        (preview.lockout.is_some(), "lockout"),
-        (preview.ended_key.is_some(), "ends-key"),
-    ];
-    let flags = flags.into_iter().filter_map(|(is_set, name)| is_set.then_some(name));
-    flags.chain(preview.consequences.iter().map(Consequence::name)).collect::<Vec<_>>().join(" ")
+    let is_time = |word: &&str| word.matches(':').count() == 2;
+    let irreversible = preview.irreversible.iter().flat_map(|text| text.split(' '));
+    let irreversible: Vec<_> = irreversible.filter(|word| !is_time(word)).collect();
+    let effects = preview.effects.concat().replace(|it: char| it.is_ascii_digit(), "");
+
+    let Preview { scope, consequences, wait, lockout, .. } = preview;
+    let mut digest = DefaultHasher::new();
+    (format!("{scope:?} {consequences:?}"), irreversible, effects).hash(&mut digest);
+    (wait.is_some(), lockout.is_some()).hash(&mut digest);
+    digest.finish().to_string()
 }
 
 /// Returns what the user must type, if the change cuts somebody off or cannot be undone.
@@ -115,6 +118,9 @@ impl ConsoleRequest {
         Ok(match caller.caller().await {
             Ok(presented) if presented.principal_id == own => Ok(caller),
             Ok(_) => Err(PageError::other_principal()),
+            Err(error) if error.reason() == Some(Reason::Unauthenticated) => {
+                Err(PageError { next: "Paste your token.".to_owned(), ..error.into() })
+            }
             Err(error) => Err(error.into()),
         })
     }

@@ -258,6 +258,8 @@ pub(crate) fn in_words(advice: &Advice) -> String {
             Remedy::Approve => "the page Approvals",
             Remedy::Force => "the checkbox beside Request deletion on the key's page",
             Remedy::ApprovalReason => "the field Reason",
+            Remedy::Instance => "the field Instance",
+            Remedy::BindRole => "Grant a role on the page Access",
             Remedy::Scope => "the field Scope",
             Remedy::Until => "the field Expires",
             Remedy::Signature => "a passkey, or the command line",

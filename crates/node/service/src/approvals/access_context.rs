@@ -256,10 +256,15 @@ impl AccessContext<'_> {
         });
         let (access_keys, tokens): (Vec<_>, Vec<_>) =
             valid.partition(|token| token.access_key.is_some());
+        let sessions = tokens.iter().filter(|token| token.session.is_some()).count();
         let logins =
             principal.credentials().filter(|found| !matches!(found, Credential::SigningKey(_)));
 
-        let mut counts = vec![(tokens.len(), "token"), (access_keys.len(), "access key")];
+        let mut counts = vec![
+            (tokens.len() - sessions, "token"),
+            (sessions, "session"),
+            (access_keys.len(), "access key"),
+        ];
         let mut named = Vec::new();
         match self.scope {
             scope if scope == Scope::Cluster || principal.instance.is_some() => {

@@ -10,6 +10,7 @@ use crate::request::node_context::NodeContext;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{self, Resource};
+use conclave_core::approvals::ApprovalRecord;
 use conclave_core::approvals::description::NameResolver;
 use conclave_core::approvals::lockout::caused_by;
 use conclave_core::machine::command::{Command, Scope};
@@ -74,6 +75,7 @@ fn preview(
         seals: matches!(command, Command::Seal(_)),
         target: (loses_access.clone().or_else(|| name_of_target(state, command)))
             .unwrap_or_else(|| ctx.config.cluster_name.clone()),
+        scope: Some(command.scope(state)),
         ..Preview::default()
     };
 
@@ -82,7 +84,9 @@ fn preview(
         _ => None,
     };
     let effects = if let Some(request) = request {
-        let shown = render::detailed(&after, point, &request, &who);
+        // The user has accepted nothing yet.
+        let unaccepted = ApprovalRecord { accepted: None, ..request.clone() };
+        let shown = render::detailed(&after, point, &unaccepted, &who);
         preview.description = shown.description;
         preview.context = shown.context;
         preview.wait = Some(Wait {
@@ -98,6 +102,10 @@ fn preview(
         Effects::of(state, &after, command, now.at_ms)
     };
 
+    // The confirmed call makes another key, with an ID of its own.
+    if let Command::CreateKey(create) = command {
+        preview.description = preview.description.replace(&format!("key {}", create.key), "a key");
+    }
     // A role such as KeyPurge acts on keys without seeing their names.
     if let Scope::Key(id) = command.scope(state) {
         let on = Resource::of_scope(state, Scope::Key(id));

@@ -44,8 +44,11 @@ pub(super) fn write(report: &Report) -> Result<Pieces, ReportError> {
     Ok(Box::new(parts.into_iter().flatten()))
 }
 
-pub(super) fn read(input: impl BufRead) -> Result<Report, ReportError> {
-    let mut spool = Spool::on_disk();
+/// Reads the JSON of a report, and keeps its rows in `spool`.
+///
+/// # Errors
+/// The input is no complete report.
+pub fn read_json(input: impl BufRead, mut spool: Spool) -> Result<Report, ReportError> {
     let mut parser = serde_json::Deserializer::from_reader(input);
     let mut absent = BTreeSet::from(Section::ALL);
     let mut fields = parser.deserialize_map(Document { spool: &mut spool, absent: &mut absent })?;

@@ -15,6 +15,7 @@ mod wording;
 
 pub(crate) use entry::Entry;
 pub use error::ReportError;
+pub use json::read_json;
 pub(crate) use report::RELEASE;
 pub use report::{Format, Header, Report};
 pub use saved::{read_piped, read_saved};

@@ -30,7 +30,7 @@ pub fn read_saved(file: File) -> Result<Report, ReportError> {
 
     let mut input = from_start(&file)?;
     if input.fill_buf()?.trim_ascii_start().starts_with(b"{") {
-        return json::read(input);
+        return json::read_json(input, Spool::on_disk());
     }
 
     let report = read_page(input)?;

@@ -75,6 +75,8 @@ fn replicas_refuse_a_signature_of_another_request_origin_or_owner_or_without_ver
         ("origin", signature(&script, elsewhere, id)),
         ("claimed origin", unchecked(MARY, elsewhere.sign(&digest(&script, id)))),
         ("frame", signature(&script, Passkey { rest: r#","crossOrigin":true}"#, ..MARY }, id)),
+        ("top", signature(&script, Passkey { rest: r#","topOrigin":"https://a"}"#, ..MARY }, id)),
+        ("impossible backup", signature(&script, Passkey { flags: 0x15, ..MARY }, id)),
         ("not verified", signature(&script, Passkey { flags: 1, ..MARY }, id)),
         ("not present", signature(&script, Passkey { flags: 4, ..MARY }, id)),
         ("missing extensions", signature(&script, Passkey { flags: 0x85, ..MARY }, id)),
@@ -87,6 +89,13 @@ fn replicas_refuse_a_signature_of_another_request_origin_or_owner_or_without_ver
         );
     }
     vote(&mut script, "mary", MARY, id).unwrap();
+}
+
+#[test]
+fn an_origin_with_escaped_slashes_is_the_same_origin() {
+    let android = Passkey { origin: r"https:\/\/kms.example.org", flags: 0x1d, ..MARY };
+    let signed = ApproverSignature::from_parts(&MARY.public(), &android.sign(&hex(&[7; 32])));
+    assert!(signed.unwrap().is_of_digest(&[7; 32]));
 }
 
 #[test]
@@ -126,7 +135,8 @@ fn a_passkey_keeps_its_origin_in_every_form_and_is_registered_once() {
 
     assert_eq!(SigningKey::from_id(&key.id()).as_ref(), Some(&key));
     assert_eq!(SigningKey::from_openssh_base64(line.split_once(' ').unwrap().1).as_ref(), Ok(&key));
-    assert!(SigningKey::from_openssh_base64(line.split(' ').nth(1).unwrap()).is_err());
+    let without_origin = format!("{}\nmax {line}", line.split(' ').nth(1).unwrap());
+    assert!(SigningKey::from_openssh_base64(&without_origin).is_err());
     assert!(
         SigningKey::from_bytes(&Passkey { origin: "https://example.org", ..MARY }.public())
             .is_err()

@@ -240,7 +240,7 @@ async fn a_guarded_action_waits_for_a_second_person() {
     let ann = Browser::signed_in(&node, &node.admin.colleague("ann", "Manager").await).await;
     let bob = Browser::signed_in(&node, &node.admin.colleague("bob", "Manager").await).await;
     node.admin.guard("DisableKey").await;
-    ann.get("/keys/orders").await.has("requires 2 approvals");
+    ann.preview("/keys/orders/disable", &[]).await.has("1 more approval");
     let asked = ann.submit("/keys/orders/disable", &[("reason", "leaked")]).await;
     let path = asked.header("location").strip_prefix("/console").unwrap();
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);

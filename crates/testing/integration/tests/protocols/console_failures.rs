@@ -128,3 +128,59 @@ async fn the_shares_of_a_lost_collector_do_not_count() {
         .set_up(false);
     Browser::new(&node).get("/sign-in").await.has("shares were lost").lacks("2 of 3");
 }
+
+#[tokio::test]
+async fn a_confirmation_is_asked_again_if_its_periods_or_its_key_have_changed() {
+    let node = Node::new().await;
+    let (orders, bills) = (node.admin.key("orders").await, node.admin.key("bills").await);
+    node.admin.colleague("ann", "Viewer").await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    browser.preview("/keys/new", &[("alias", "new")]).await.has("Create a key in");
+
+    let deletion = browser.preview("/keys/orders/delete", &[]).await;
+    let windows = Some(v1::PolicyChange { grace_s: Some(30 * 86_400), ..Default::default() });
+    let policy = v1::SetKeyPolicyRequest { key: orders.clone(), windows, ..Default::default() };
+    node.admin.set_key_policy(policy).await.unwrap();
+    browser.confirm(&deletion, &[]).await.has("another effect");
+    assert_eq!(node.admin.look(&orders).await.unwrap().state(), KeyState::Enabled);
+
+    let scope = ("scope", "key:default/orders");
+    let fields =
+        [("do", "bind"), ("kind", "principal"), ("subject", "ann"), ("role", "Reader"), scope];
+    let grant = browser.preview("/access/grant", &fields).await;
+    browser
+        .submit(&format!("/keys/{orders}/aliases"), &[("action", "remove"), ("alias", "orders")])
+        .await
+        .is(303);
+    browser
+        .submit(&format!("/keys/{bills}/aliases"), &[("action", "add"), ("alias", "orders")])
+        .await
+        .is(303);
+    browser.confirm(&grant, &[]).await.has("another effect");
+
+    // The page has shown the key as waiting, and its policy is gone.
+    let form = [("do", "rotate"), ("keys", &bills), ("waiting", &bills)];
+    browser.submit("/selected-keys", &form).await.has("Changed: 0 of 1.").has("another effect");
+}
+
+#[tokio::test]
+async fn ordinary_mistakes_are_named_and_can_be_undone() {
+    let node = Node::new().await;
+    let ann = node.admin.colleague("ann", "Viewer").await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    browser.submit("/new-instance", &[("name", "shop"), ("preset", "scheduled")]).await.is(303);
+    let page = "/access/principal?principal=ann";
+
+    let private = "-----BEGIN OPENSSH PRIVATE KEY-----\nc2VjcmV0";
+    let refused = browser.submit(page, &[("do", "add-key"), ("signing_key", private)]).await;
+    refused.is(400).has("This is a private key").lacks("c2VjcmV0");
+
+    browser.complete(page, &[("do", "disable")]).await.has("Resume…");
+    assert!(ann.status(Default::default()).await.is_err());
+    browser.complete(page, &[("do", "resume")]).await.lacks("Resume…");
+    ann.status(Default::default()).await.unwrap();
+
+    browser.get("/audit?instance=default&key=shop/").await.has("Key names the instance shop");
+    browser.get("/audit?from=2031-02-01&until=2031-01-01").await.has("From is later than Until");
+    browser.get("/approvals?requester=nobody").await.has("role=\"alert\"").has("value=\"nobody\"");
+}

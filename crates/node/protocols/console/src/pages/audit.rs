@@ -94,6 +94,19 @@ pub(super) async fn filter(
         Some(instance) => (instance, ""),
         None => (given("instance"), given("key")),
     };
+    let of_key = given("key").trim_start_matches("key:").split_once('/').map(|(name, _)| name);
+    let is_other = |name: &&str| {
+        !["", name].contains(&given("instance")) && viewer.instances().any(|it| it == *name)
+    };
+    if let Some(other) = of_key.filter(is_other) {
+        let problem = format!("Key names the instance {other}. Choose that one under Instance.");
+        return Err(PageError::field(&problem).into());
+    }
+    let from = fields::time("From", given("from"), now_ms)?;
+    if from.zip(before).is_some_and(|(from, before)| from.seconds > before.seconds) {
+        return Err(PageError::field("From is later than Until. Swap them.").into());
+    }
+
     let teams = viewer.whole_instances(Action::ReadAudit);
     let instance = match instance {
         "" if !viewer.may(Action::ReadAudit, Place::Cluster) => {
@@ -104,7 +117,7 @@ pub(super) async fn filter(
 
     let (caller, key) = key_filter(visit, viewer, instance, key).await?;
     let request = v1::ListAuditRequest {
-        from: fields::time("From", given("from"), now_ms)?,
+        from,
         before,
         principal: given("who").trim_start_matches("principal:").to_owned(),
         key: key.to_owned(),

@@ -5,10 +5,12 @@ use crate::display::sentence;
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
+use crate::viewer::{Place, Viewer};
+use conclave_core::access::roles::Action;
 use conclave_front::InProcessClient;
 use conclave_proto::{rpc, v1};
 use conclave_report::collect::{Period, Source, collect};
-use conclave_report::output::{Format, MemoryBudget, ReportError, Spool};
+use conclave_report::output::{Format, MemoryBudget, ReportError, Spool, read_json};
 use futures::stream;
 use http::StatusCode;
 use http_body::Frame;
@@ -34,7 +36,13 @@ pub(super) async fn download(visit: &ConsoleRequest, format: Format) -> PageResu
         instance => visit.within(instance)?,
     });
 
-    let report = collect(&cluster, period, Spool::in_memory(&BUDGET)).await?;
+    let spool = Spool::in_memory(&BUDGET);
+    let report = if Viewer::of(visit).await?.may(Action::ReadAudit, Place::Cluster) {
+        collect(&cluster, period, spool).await?
+    } else {
+        let request = v1::GetInstanceReportRequest { from: period.since, before: period.until };
+        read_json(cluster.0.call::<rpc::GetInstanceReport>(request).await?.json.as_bytes(), spool)?
+    };
 
     let (name, kind) = match format {
         Format::Html => ("audit-report.html", "text/html; charset=utf-8"),

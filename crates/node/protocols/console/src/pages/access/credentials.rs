@@ -129,8 +129,17 @@ pub(in crate::pages) async fn revoke(visit: &ConsoleRequest) -> PageResult {
     Ok(back(visit))
 }
 
+pub(super) fn is_private_key(text: &str) -> bool {
+    text.contains("PRIVATE KEY")
+}
+
 pub(in crate::pages) async fn add_signing_key(visit: &ConsoleRequest) -> PageResult {
     let line = visit.form("signing_key");
+    if is_private_key(line) {
+        let message = "This is a private key, which only its owner may have. Have them make a new one, and paste its .pub file.";
+        return Err(PageError::field(message).into());
+    }
+
     let base64 = SigningKey::SSH_TYPES.iter().find_map(|kind| line.strip_prefix(kind));
     let key = base64.map(SigningKey::from_openssh_base64).ok_or_else(|| {
         PageError::field(

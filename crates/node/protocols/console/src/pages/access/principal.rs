@@ -63,8 +63,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     credentials.extend(CredentialRow::of_tokens(visit, &viewer, tokens.tokens));
     let is_other = principal.name != viewer.name;
     let is_active = is_other && !principal.disabled;
-    let manages =
-        !principal.disabled && viewer.may_on_principal(Action::ManagePrincipals, &principal.name);
+    let may_manage = viewer.may_on_principal(Action::ManagePrincipals, &principal.name);
+    let manages = may_manage && !principal.disabled;
     let stops = manages || (!principal.disabled && viewer.may_stop(&bindings));
     let is_person = principal.instance.is_empty();
     Ok(ConsoleResponse::page(&PrincipalPage {
@@ -74,9 +74,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         manages,
         disables: stops,
         suspends: is_other && !principal.suspended && stops,
-        resumes: !principal.disabled
-            && principal.suspended
-            && (viewer.may_resume() || manages && !is_person),
+        resumes: (principal.disabled || principal.suspended)
+            && (viewer.may_resume() || may_manage && !is_person),
         bindings: BindingRow::all(&viewer, bindings, None, visit.clock.wall_ms()),
         credentials,
         joins_groups: is_active

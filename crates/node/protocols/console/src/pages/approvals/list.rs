@@ -9,7 +9,6 @@ use crate::viewer::Viewer;
 use askama::Template;
 use conclave_core::approvals::ApprovalState;
 use conclave_proto::{rpc, v1};
-use futures::try_join;
 
 /// Number of approval requests per page.
 const PAGE: usize = 100;
@@ -104,10 +103,19 @@ pub(in crate::pages) async fn show(visit: &ConsoleRequest) -> PageResult {
         cursor: given("after"),
         ..Default::default()
     };
-    let (viewer, list) = try_join!(Viewer::of(visit), RequestList::read(visit, filter, PAGE))?;
+    let viewer = Viewer::of(visit).await?;
+    let mut frame = PageLayout::new(visit, &viewer, "/approvals");
+    let list = match RequestList::read(visit, filter, PAGE).await {
+        // The user corrects a mistyped filter on this page.
+        Err(ConsoleError::Refused(refused)) => {
+            frame.refused = Some(refused);
+            RequestList::default()
+        }
+        list => list?,
+    };
 
     Ok(ConsoleResponse::page(&ApprovalListPage {
-        frame: PageLayout::new(visit, &viewer, "/approvals"),
+        frame,
         visit,
         instances: viewer.instances().collect(),
         list,

@@ -65,7 +65,7 @@ fn passkey_signature(
     }
 
     Err(PageError {
-        next: "Choose a passkey that the page Passkeys lists.".to_owned(),
+        next: "Choose a passkey that the page Passkeys lists. If you did, update your browser or password manager.".to_owned(),
         ..PageError::field(
             "None of your registered passkeys has signed this request at its own address.",
         )

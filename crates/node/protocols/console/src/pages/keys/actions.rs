@@ -101,18 +101,17 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
     },
 ];
 
-/// Returns the actions that the user may perform or request in the key's current state, each with the number of
-/// approvers that it requires.
+/// Returns the actions that the user may perform or request in the key's current state.
 /// `allowed` is what that state allows, or `None` if the user may not read the key, and so can at most purge it.
 pub(super) fn choices(
     may: &UserPermissions,
     allowed: Option<&[String]>,
-) -> Vec<(&'static KeyActionSpec, u32)> {
+) -> Vec<&'static KeyActionSpec> {
     let is_possible = |spec: &&KeyActionSpec| {
         let is_allowed = |all: &[String]| all.iter().any(|it| it == spec.allowed);
         may.has(spec.action) && allowed.map_or(spec.kind == Kind::Purge, is_allowed)
     };
-    KEY_ACTIONS.iter().filter(is_possible).map(|it| (it, may.approvers(it.action))).collect()
+    KEY_ACTIONS.iter().filter(is_possible).collect()
 }
 
 pub(super) fn find(code: &str) -> Result<&'static KeyActionSpec, ConsoleError> {

@@ -56,7 +56,7 @@ struct KeyPage {
     after_stop: String,
     issued_data_keys: Option<String>,
     used: Option<HtmlTime>,
-    choices: Vec<(&'static KeyActionSpec, u32)>,
+    choices: Vec<&'static KeyActionSpec>,
     signs: bool,
     encrypts: bool,
     is_editable: bool,

@@ -57,9 +57,11 @@ pub(in crate::pages) async fn apply(visit: &ConsoleRequest) -> PageResult {
     let accepted = Consequence::parse_list(visit.form("accepted")).unwrap_or_default();
     let accepted: Consequences = accepted.into_iter().collect();
     for key in selection.keys.iter_mut().filter(|key| key.is_planned()) {
-        let (caller, is_accepted) = (caller(visit, Batch::Key, key)?, move |it: &Preview| {
-            accepted.includes(it.consequences)
-        });
+        let caller = caller(visit, Batch::Key, key)?;
+        let must_wait = visit.form("waiting").contains(&key.id.to_string());
+        let is_accepted = move |it: &Preview| {
+            accepted.includes(it.consequences) && (it.wait.is_some() || !must_wait)
+        };
         key.result = match change_key(&caller, selection.change, key.id, is_accepted).await {
             Ok(Ok(_)) => KeyResult::Changed,
             Ok(Err(_)) => KeyResult::Failed(PageError::other_effect()),

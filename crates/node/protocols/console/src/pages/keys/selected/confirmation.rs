@@ -33,6 +33,8 @@ struct ConfirmationPage<'a> {
     count: String,
     /// Only the planned keys are submitted, so a key that is shown as left out stays unchanged.
     ids: String,
+    /// Those of them that the page shows as waiting for approval, which therefore must not change at once.
+    waiting: String,
     /// The consequences that the page warns of, which its button then accepts.
     accepted: String,
 }
@@ -62,6 +64,8 @@ pub(in crate::pages) async fn ask(visit: &ConsoleRequest) -> PageResult {
     }
 
     let ids: Vec<_> = planned.iter().map(|key| key.selected.id.to_string()).collect();
+    let waiting = planned.iter().filter(|key| key.preview.wait.is_some());
+    let waiting: Vec<_> = waiting.map(|key| key.selected.id.to_string()).collect();
     let accepted: BTreeSet<_> =
         planned.iter().flat_map(|key| key.preview.consequences.iter()).collect();
     Ok(ConsoleResponse::page(&ConfirmationPage {
@@ -70,6 +74,7 @@ pub(in crate::pages) async fn ask(visit: &ConsoleRequest) -> PageResult {
         title: title(selection.change),
         count: key_count(planned.len()),
         ids: ids.join(","),
+        waiting: waiting.join(","),
         accepted: Consequence::list(accepted),
         planned,
         left_out,
