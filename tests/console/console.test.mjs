@@ -92,7 +92,7 @@ test("for every role, each link works, each count equals its list, and viewing l
         "in-context": [[["Reader", "instance:finance", "--context", "tenant=a"]], ofKeys, true],
         mixed: [
             [["Auditor", "instance:finance"], ["Manager", "instance:default"], ["Writer", "ring:billing", ...inFinance]],
-            `${ofKeys} Erasures`,
+            `${ofKeys} Access Audit Erasures`,
             true,
         ],
         "no-role": [[], null, false],
@@ -446,7 +446,7 @@ test("a security officer takes a principal from its creation to its end", async 
     await change(page, /^Revoke .*corp:abel-1/);
     await change(page, "Revoke the token");
     await change(page, "Remove from clerks");
-    await change(page, "Disable…", "abel");
+    await change(page, "Disable…");
     await heading(page, "abel Disabled");
     assert.deepEqual((({ disabled, groups, credentials }) => [disabled, groups, credentials])(shown()), [true, [], []]);
     await page.goto(`${here}/console/access`);

@@ -165,6 +165,7 @@ export const refused = (page, text) => page.getByRole("alert").filter({ hasText:
 /** Submits the confirmation that is open, with the name that it must ask for, if any. */
 export async function confirm(page, name) {
     await heading(page, "Confirm the change");
+    assert.deepEqual(await page.locator("label[for=typed] code").allTextContents(), name ? [name] : [], await page.locator("main").innerText());
     if (name) await page.getByLabel(`Type ${name} to confirm`).fill(name);
     await Promise.all([page.waitForEvent("load"), press(page, /^(Confirm|Submit for approval)$/)]);
 }

@@ -157,7 +157,7 @@ fn the_console_takes_a_reason(shop: &ApprovalReviewFixture) -> Result<()> {
     let page = admin.send("POST", &path, &fields)?;
     contains_all("the confirmation", &page, &["name=\"reason\""])?;
 
-    let terms = hidden(&page, "confirmed")?.replace(' ', "+");
+    let terms = hidden(&page, "confirmed")?;
     let name = between(&page, "Type <code>", "<")?;
     let fields = format!("{fields}&confirmed={terms}&typed={name}&reason=gr%C3%BCn+50%25");
     let id = between(&admin.send("POST", &path, &fields)?, "/console/approvals/", "\r")?;

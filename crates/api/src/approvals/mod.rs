@@ -8,8 +8,8 @@ mod policies;
 use crate::handler_macro::handlers;
 use conclave_core::approvals::listing::{self, RequestFilter};
 use conclave_core::approvals::{ApprovalRecord, is_visible_to};
-use conclave_core::ids::{ApprovalId, KeyId, PrincipalId};
-use conclave_core::machine::command::{Approve, Command, RejectApproval, WithdrawApproval};
+use conclave_core::ids::{ApprovalId, InstanceId, KeyId, PrincipalId};
+use conclave_core::machine::command::{Approve, Command, RejectApproval, Scope, WithdrawApproval};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
@@ -24,6 +24,7 @@ use conclave_service::limits::LIST_PAGE_BYTES;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
 use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::{selector, validate};
 use std::sync::Arc;
 
@@ -54,11 +55,22 @@ impl ApprovalsService {
         let instance =
             given(&request.instance).map(|it| selector::instance("instance", it)).transpose()?;
         let key = given(&request.key_id).map(|id| id.parse().map(KeyId)).transpose();
+        // To a caller without a role there, an instance appears not to exist.
+        let held = point.held(&who);
+        let has_role = |id: &InstanceId| {
+            held.all().any(|(_, scope)| {
+                scope == Scope::Cluster || state.instance_containing(scope) == Some(*id)
+            })
+        };
+        let own_instance = |named| {
+            let found = point.instance_of_name(call, Some(&named)).filter(has_role);
+            found.ok_or_else(|| AccessTarget::Instance(&named).missing(call))
+        };
         let filter = RequestFilter {
             state: wanted,
             waits_for_caller: request.waits_for_caller,
             requested_by: requester.map(|it| point.principal(call, &state, &it)).transpose()?,
-            instance: instance.map(|it| point.within_named(call, Some(&it))).transpose()?,
+            instance: instance.map(own_instance).transpose()?,
             key: key.map_err(|_| ApiError::field("key_id", "expected a UUID"))?,
             newest_first: request.newest_first,
             after,

@@ -9,11 +9,14 @@ use crate::access::roles::Role;
 use crate::access::{Authenticated, HeldRoles};
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId};
 use crate::state::State;
-use crate::state::request_index::{Approvers, RequestSummary};
+use crate::state::request_index::{Approvers, Group, RequestSummary};
 use crate::state::view::StateView;
 use crate::time::EntryTime;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
+
+/// With roles in more instances, merging their requests costs more than filtering all.
+const MERGED_INSTANCES: usize = 8;
 
 /// Which requests a list has, and in which order. A request must match all that is set.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,13 +45,25 @@ pub fn list<'a>(
     now: EntryTime,
     filter: RequestFilter<'a>,
 ) -> Box<dyn Iterator<Item = ApprovalRecord> + 'a> {
-    let (all, after) = (&view.requests().0, filter.after.map_or(Unbounded, Excluded));
-    let ordered: Box<dyn Iterator<Item = _>> = match filter.newest_first {
-        true => Box::new(all.range((Unbounded, after)).rev()),
-        false => Box::new(all.range((after, Unbounded))),
-    };
-
     let mut reach = Reach::of(state, who, now);
+    let (index, after) = (view.requests(), filter.after.map_or(Unbounded, Excluded));
+
+    let ordered: Box<dyn Iterator<Item = _>> =
+        match filter.group().map(|it| vec![it]).or_else(|| reach.groups()) {
+            Some(groups) => {
+                let next = move |after| {
+                    let heads = groups
+                        .iter()
+                        .filter_map(|it| index.next_in(*it, after, filter.newest_first));
+                    if filter.newest_first { heads.max() } else { heads.min() }
+                };
+                let ids = std::iter::successors(next(filter.after), move |id| next(Some(*id)));
+                Box::new(ids.filter_map(|id| index.all.get_key_value(&id)))
+            }
+            None if filter.newest_first => Box::new(index.all.range((Unbounded, after)).rev()),
+            None => Box::new(index.all.range((after, Unbounded))),
+        };
+
     let candidates = ordered.filter(move |(_, request)| {
         filter.may_match(request, now) && reach.may_include(request, filter.waits_for_caller)
     });
@@ -64,7 +79,7 @@ pub fn list<'a>(
 
 /// Returns the requests after `after` that no log entry has closed, oldest first.
 pub fn unclosed(view: &StateView, after: Option<ApprovalId>) -> impl Iterator<Item = ApprovalId> {
-    let rest = view.requests().0.range((after.map_or(Unbounded, Excluded), Unbounded));
+    let rest = view.requests().all.range((after.map_or(Unbounded, Excluded), Unbounded));
     rest.filter(|(_, request)| !request.state.is_over()).map(|(id, _)| *id)
 }
 
@@ -83,6 +98,12 @@ fn waits_for(
 }
 
 impl RequestFilter<'_> {
+    /// Returns the smallest group that has all matching requests.
+    fn group(&self) -> Option<Group> {
+        let (key, instance) = (self.key.map(Group::Key), self.instance.map(Group::Instance));
+        key.or(self.requested_by.map(Group::Requester)).or(instance)
+    }
+
     fn may_match(&self, request: &RequestSummary, now: EntryTime) -> bool {
         let is_void = |wanted| wanted == ApprovalState::Void.name();
         let may_have = |wanted| match &request.state {
@@ -120,6 +141,13 @@ impl<'a> Reach<'a> {
             roles.entry(state.instance_containing(scope)).or_default().push(rights.role);
         }
         Self { state, caller, roles, approves: BTreeMap::new() }
+    }
+
+    /// Returns the groups outside of which the caller sees nothing, if those are few.
+    fn groups(&self) -> Option<Vec<Group>> {
+        let instances = self.roles.keys().map(|place| place.map(Group::Instance));
+        let others = [Group::Requester(self.caller), Group::Anywhere].map(Some);
+        (self.roles.len() <= MERGED_INSTANCES).then(|| instances.chain(others).collect())?
     }
 
     fn may_include(&mut self, request: &RequestSummary, as_approver: bool) -> bool {

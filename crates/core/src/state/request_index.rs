@@ -5,7 +5,8 @@ use crate::access::grant::Scope;
 use crate::approvals::privilege_impact::PrivilegeImpact;
 use crate::approvals::request_record::{ApprovalRecord, ApprovalState};
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId};
-use rpds::RedBlackTreeMapSync;
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use std::ops::Bound::{Excluded, Included};
 use uuid::Uuid;
 
 /// The number of requests that are in memory at once while the index is built.
@@ -13,7 +14,20 @@ const PAGE: usize = 256;
 
 /// All approval requests, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RequestIndex(pub(crate) RedBlackTreeMapSync<ApprovalId, RequestSummary>);
+pub(crate) struct RequestIndex {
+    pub(crate) all: RedBlackTreeMapSync<ApprovalId, RequestSummary>,
+    groups: RedBlackTreeSetSync<(Group, ApprovalId)>,
+}
+
+/// Requests that can be found without looking at any others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Group {
+    Requester(PrincipalId),
+    Instance(InstanceId),
+    Key(KeyId),
+    /// Those that have [`Approvers::Anywhere`].
+    Anywhere,
+}
 
 /// The facts about a request that change only with its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +60,7 @@ impl RequestIndex {
             let Some(last) = page.last() else { return index };
             after = Some(last.id);
             for request in &page {
-                index.0.insert_mut(request.id, RequestSummary::of(state, request));
+                index.set(request.id, Some(RequestSummary::of(state, request)));
             }
         }
     }
@@ -54,26 +68,75 @@ impl RequestIndex {
     /// Takes over the change of the record with this key.
     pub(super) fn follow(&mut self, state: &State<'_>, key: &[u8]) {
         let Ok(id) = Uuid::from_slice(key).map(ApprovalId) else { return };
-        match state.approval(id) {
-            Some(request) => self.0.insert_mut(id, RequestSummary::of(state, &request)),
-            None => drop(self.0.remove_mut(&id)),
+        self.set(id, state.approval(id).map(|request| RequestSummary::of(state, &request)));
+    }
+
+    /// Takes over the change of a tombstone, which alone knows the instance of a purged key.
+    pub(super) fn follow_tombstone(&mut self, state: &State<'_>, key: &[u8]) {
+        let Ok(group) = Uuid::from_slice(key).map(KeyId).map(Group::Key) else { return };
+        let mut after = None;
+        while let Some(id) = self.next_in(group, after, false) {
+            self.follow(state, id.bytes());
+            after = Some(id);
         }
+    }
+
+    /// Returns the request of `group` that follows `after`, or its first one.
+    pub(crate) fn next_in(
+        &self,
+        group: Group,
+        after: Option<ApprovalId>,
+        newest_first: bool,
+    ) -> Option<ApprovalId> {
+        let [oldest, newest] =
+            [Uuid::nil(), Uuid::max()].map(|id| Included((group, ApprovalId(id))));
+        let after = after.map(|id| Excluded((group, id)));
+
+        let found = match newest_first {
+            true => self.groups.range((oldest, after.unwrap_or(newest))).next_back(),
+            false => self.groups.range((after.unwrap_or(oldest), newest)).next(),
+        };
+        found.map(|(_, id)| *id)
+    }
+
+    fn set(&mut self, id: ApprovalId, summary: Option<RequestSummary>) {
+        for group in self.all.get(&id).into_iter().flat_map(RequestSummary::groups) {
+            self.groups.remove_mut(&(group, id));
+        }
+        let Some(summary) = summary else { return drop(self.all.remove_mut(&id)) };
+
+        for group in summary.groups() {
+            self.groups.insert_mut((group, id));
+        }
+        self.all.insert_mut(id, summary);
     }
 }
 
 impl RequestSummary {
     fn of(state: &State<'_>, request: &ApprovalRecord) -> Self {
-        let key = if let Scope::Key(id) = request.scope { Some(id) } else { None };
-        let of_purged_key = || Some(state.tombstone(key?.0)?.instance);
+        let (instance, key) = match request.scope {
+            Scope::Cluster => (None, None),
+            Scope::Instance(instance) | Scope::Ring(instance, _) => (Some(instance), None),
+            Scope::Key(key) => {
+                let of_purged_key = || Some(state.tombstone(key.0)?.instance);
+                (state.instance_containing(request.scope).or_else(of_purged_key), Some(key))
+            }
+        };
 
         Self {
             requested_by: request.requested_by,
-            instance: state.instance_containing(request.scope).or_else(of_purged_key),
+            instance,
             key,
             state: request.state.clone(),
             ends_at_ms: request.ends_at_ms(),
             approvers: Approvers::of(request),
         }
+    }
+
+    fn groups(&self) -> impl Iterator<Item = Group> {
+        let anywhere = (self.approvers == Approvers::Anywhere).then_some(Group::Anywhere);
+        let places = [self.instance.map(Group::Instance), self.key.map(Group::Key), anywhere];
+        places.into_iter().flatten().chain([Group::Requester(self.requested_by)])
     }
 }
 

@@ -107,6 +107,7 @@ impl StateView {
                 | Table::Accepted
                 | Table::Bindings => Arc::make_mut(&mut next.access).follow(&state, *table, key),
                 Table::Approvals => next.requests.follow(&state, key),
+                Table::Tombstones => next.requests.follow_tombstone(&state, key),
                 Table::Instances | Table::InstanceNames => {
                     Arc::make_mut(&mut next.instances).follow(&state, *table, key);
                 }

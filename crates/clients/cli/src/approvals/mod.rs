@@ -458,6 +458,7 @@ mod tests {
                 "approvals": [{"principal": "mary", "at": null, "signed": false}],
                 "needed": 3, "missing": 1, "role": "Manager", "signed": false, "security_keys": false, "state": "open",
                 "expires_at": "2026-11-28T10:00:00Z",
+                "effects": [], "closed_by": null, "closing_reason": null, "explanation": null,
                 "recovered_at": null, "executed_index": null, "outcome": null})
         );
     }

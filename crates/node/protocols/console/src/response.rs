@@ -77,6 +77,10 @@ impl ConsoleResponse {
         ConsoleResponse(response)
     }
 
+    pub(crate) fn status(&self) -> StatusCode {
+        self.0.status()
+    }
+
     pub(crate) fn with_status(mut self, status: StatusCode) -> ConsoleResponse {
         *self.0.status_mut() = status;
         self

@@ -90,12 +90,27 @@ fn with_node(api: Api, work: impl AsyncFnOnce(&Node) -> bool) -> bool {
     })
 }
 
+/// Replaces `$TERMS` in a form of the console with what its confirmation has.
+async fn with_terms(node: &Node, text: Vec<u8>, prepare: fn(&Node, &mut HttpRequest)) -> Vec<u8> {
+    let confirmed = async {
+        let (before, after) = split_once(&text, b"$TERMS")?;
+        let mut request = HttpRequest::parse(&[before, after].concat())?;
+        prepare(node, &mut request);
+
+        let page = node.send(request).await?;
+        let (_, field) = split_once(page.body(), b"name=\"confirmed\" value=\"")?;
+        Some([before, split_once(field, b"\"")?.0, after].concat())
+    };
+    confirmed.await.unwrap_or(text)
+}
+
 /// Sends the requests of an input, and returns whether all succeed.
 fn serve(input: &[u8], api: Api, prepare: fn(&Node, &mut HttpRequest)) -> bool {
     with_node(api, async |node| {
         let mut is_accepted = !input.is_empty();
         for text in parts::<3>(input).into_iter().filter(|text| !text.is_empty()) {
-            let Some(mut request) = HttpRequest::parse(&node.fill_in(text)) else {
+            let text = with_terms(node, node.fill_in(text), prepare).await;
+            let Some(mut request) = HttpRequest::parse(&text) else {
                 is_accepted = false;
                 break;
             };

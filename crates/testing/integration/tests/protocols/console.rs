@@ -371,7 +371,7 @@ async fn a_reader_is_offered_and_permitted_no_change() {
     let node = node().await;
     node.admin.key("orders").await;
     let browser = Browser::signed_in(&node, &node.admin.colleague("rita", "Reader").await).await;
-    browser.get("").await.is(200).lacks("/console/access");
+    browser.get("").await.is(200).lacks("href=\"/console/access\"");
     browser.get("/keys/orders").await.is(200).lacks("/disable");
     browser.get("/access").await.is(403).has("Request failed");
     browser.get("/audit/records.jsonl").await.is(403);

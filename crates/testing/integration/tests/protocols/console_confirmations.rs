@@ -143,7 +143,7 @@ impl World {
             CreateInstance => case(
                 "/new-instance",
                 &[("name", "hr"), ("preset", "layered")],
-                "Create the instance hr",
+                "Create instance hr",
                 "ring hr/default",
             ),
             CreateRing => {

@@ -126,6 +126,7 @@ async fn the_shares_of_a_lost_collector_do_not_count() {
         TestCaller::operator(&node.cluster.nodes[0]).status(Default::default()).await.unwrap();
     node.cluster.nodes[collector.seal.unwrap().ceremony.unwrap().collector as usize - 1]
         .set_up(false);
+    node.cluster.clock.advance_ms(1_000);
     Browser::new(&node).get("/sign-in").await.has("shares were lost").lacks("2 of 3");
 }
 
@@ -135,7 +136,10 @@ async fn a_confirmation_is_asked_again_if_its_periods_or_its_key_have_changed() 
     let (orders, bills) = (node.admin.key("orders").await, node.admin.key("bills").await);
     node.admin.colleague("ann", "Viewer").await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    browser.preview("/keys/new", &[("alias", "new")]).await.has("Create a key in");
+    browser
+        .preview("/keys/new", &[("instance", "default"), ("alias", "new")])
+        .await
+        .has("Create a key in");
 
     let deletion = browser.preview("/keys/orders/delete", &[]).await;
     let windows = Some(v1::PolicyChange { grace_s: Some(30 * 86_400), ..Default::default() });

@@ -31,8 +31,12 @@ async fn a_keys_pages_show_its_facts_and_the_clients_that_cache_it() {
     page.has("<dt>Created</dt>").has("<dt>Blocked by</dt><dd>nothing</dd>");
 
     let holder = r#"data-label="Cached by">app<"#;
-    for path in ["/keys/orders", "/keys/orders/disable", "/keys/orders/delete"] {
-        browser.get(path).await.has(holder).has("stop within two seconds, or after at most 1d");
+    for page in [
+        browser.get("/keys/orders").await,
+        browser.preview("/keys/orders/disable", &[]).await,
+        browser.preview("/keys/orders/delete", &[]).await,
+    ] {
+        page.has(holder).has("stop within two seconds, or after at most 1d");
     }
 
     node.admin.guard("DeleteKey").await;

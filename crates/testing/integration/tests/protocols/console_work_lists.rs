@@ -4,6 +4,7 @@ use super::browser::Browser;
 use crate::protocols::fixture::{Node, Reply};
 use conclave_api::testing::{TestCaller, fact};
 use conclave_core::ids::TokenId;
+use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_formats::values::time::UtcTime;
 use conclave_proto::v1;
@@ -119,7 +120,7 @@ async fn a_recovery_has_its_id_and_command_and_the_cluster_is_not_green() {
     let browser = Browser::signed_in(&node, &node.admin).await;
 
     let goal = RecoveryGoal::Admin { token: TokenId(Default::default()), hash: [7; 32] };
-    node.cluster.recover(&shares[..1], goal).await;
+    node.cluster.sign(&shares[..1], CustodianIntent::StartRecovery(goal)).await.unwrap();
     let id =
         node.admin.status(Default::default()).await.unwrap().seal.unwrap().recoveries[0].id.clone();
     browser.get("/cluster").await.has(&id).has("conclave operator recover prove --id ID");

@@ -98,8 +98,10 @@ async fn every_impact_names_a_quiet_object_with_its_clients_and_its_last_fetch()
     assert!(!usage.to_string().contains("master"), "{usage}");
 
     let browser = Browser::signed_in(&node, &node.admin).await;
-    for page in ["", "/disable", "/delete"] {
-        assert_describes_database(browser.get(&format!("/keys/{key}{page}")).await.is(200).text());
+    assert_describes_database(browser.get(&format!("/keys/{key}")).await.is(200).text());
+    for change in ["disable", "delete"] {
+        let page = browser.preview(&format!("/keys/{key}/{change}"), &[]).await;
+        assert_describes_database(page.is(200).text());
     }
 
     node.admin.guard("DisableKey").await;

@@ -33,6 +33,7 @@ struct ConfirmationPage<'a> {
     frame: PageLayout,
     visit: &'a ConsoleRequest,
     preview: Preview,
+    terms: String,
     asks_credential: bool,
     /// The page on which the user can suspend the principal that keeps its access until the last approval.
     suspension_url: Option<String>,
@@ -50,6 +51,7 @@ pub(super) async fn show(
     let mut frame = PageLayout::outside_sections(visit, viewer.as_ref());
     frame.refused = problem;
 
+    let terms = terms(&preview);
     let dependents = dependents(visit, &preview).await;
     if let Some((key, _)) =
         dependents.as_ref().filter(|(key, _)| key.versions.iter().any(|it| it.usable))
@@ -69,6 +71,7 @@ pub(super) async fn show(
             .map(|name| principal_url(name) + "#suspension"),
         uses: dependents.map(|(key, answer)| impact::users(&answer, &facts::argument(&key))),
         preview,
+        terms,
     };
     ConsoleResponse::page(&page).with_status(status)
 }

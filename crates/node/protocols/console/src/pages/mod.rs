@@ -73,6 +73,7 @@ pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
         && !offers_repeat
         && visit.back().is_none()
         && let Ok(page) = route(&visit).await
+        && page.status() == StatusCode::OK
     {
         return page.with_status(status);
     }

@@ -45,7 +45,7 @@ pub(super) async fn form(
     let query = query_string(&[("to", to)]);
     let status = visit.without_session.call::<rpc::Status>(v1::StatusRequest::default()).await?;
     if let Some(page) = OutagePage::of(visit, &status) {
-        return Ok(ConsoleResponse::page(&page));
+        return Ok(ConsoleResponse::page(&page).with_status(StatusCode::SERVICE_UNAVAILABLE));
     }
 
     let mut certificate = None;
@@ -110,7 +110,10 @@ pub(super) async fn required(visit: &ConsoleRequest) -> ConsoleResponse {
         }
         .to_owned(),
     };
-    let page = form(visit, to, Some(ended)).await;
-    let page = page.map_or_else(|_| redirect(), |it| it.with_status(StatusCode::UNAUTHORIZED));
+    let page = match form(visit, to, Some(ended)).await {
+        Ok(page) if page.status() == StatusCode::OK => page.with_status(StatusCode::UNAUTHORIZED),
+        Ok(outage) => outage,
+        Err(_) => redirect(),
+    };
     page.with_cookie(visit.transport.cookie(None))
 }
