@@ -23,9 +23,10 @@ macro_rules! handlers {
                     let mut call = self.ctx.call(&request).inspect_err(|error| {
                         self.ctx.audit_early_refusal(request.extensions(), stringify!($rpc), error);
                     })?;
-                    let answer = $holder::$method(self, &mut call, request.$take()).await;
                     let effect = <conclave_proto::rpc::$rpc as conclave_proto::rpc::Rpc>::EFFECT;
                     let is_read_only = effect == conclave_proto::rpc::Effect::None;
+                    call.takes_turns = is_read_only;
+                    let answer = $holder::$method(self, &mut call, request.$take()).await;
                     self.ctx.audit_call(&call, stringify!($rpc), is_read_only, answer.as_ref().err());
                     let answer = answer.map_err(|error| self.ctx.with_advice_values(&call, error));
                     let mut response = answer.map(tonic::Response::new).map_err(tonic::Status::from);

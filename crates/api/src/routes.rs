@@ -34,7 +34,7 @@ use tonic_health::pb::health_server::HealthServer;
 pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let (node, handlers) = (&services.0, GrpcServiceFactory(&services.0));
     let ctx = || node.ctx.clone();
-    let rounds = Arc::default();
+    let queues = Arc::default();
     let journal = node.watch.audit_writer(journal);
     let keys = Server::new(handlers.keys(), MAX_MESSAGE);
     let crypto = Server::new(handlers.crypto(journal.clone()), MAX_MESSAGE);
@@ -50,24 +50,24 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
         .max_decoding_message_size(MAX_UNAUTHENTICATED_MESSAGE);
 
     let routes = Routes::default()
-        .with(GrpcMiddleware::new(crypto, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(keys, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(watch, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(access, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(instances, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(approvals, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(audit, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(events, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(manifests, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(operator, &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(Generated(health), &node.ctx, &rounds))
-        .with(GrpcMiddleware::new(Reflection(ctx()), &node.ctx, &rounds));
+        .with(GrpcMiddleware::new(crypto, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(keys, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(watch, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(access, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(instances, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(approvals, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(audit, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(events, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(manifests, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(operator, &node.ctx, &queues))
+        .with(GrpcMiddleware::new(Generated(health), &node.ctx, &queues))
+        .with(GrpcMiddleware::new(Reflection(ctx()), &node.ctx, &queues));
     if !node.ctx.config.development {
         return routes;
     }
 
     let bench = Server::new(BenchService(handlers.crypto(journal)), MAX_MESSAGE);
-    routes.with(GrpcMiddleware::new(bench, &node.ctx, &rounds))
+    routes.with(GrpcMiddleware::new(bench, &node.ctx, &queues))
 }
 
 /// Builds the handlers of each gRPC service from the components of a node.

@@ -2,7 +2,6 @@
 
 use super::AccessService;
 use crate::events::parse;
-use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::PrincipalId;
 use conclave_core::machine::command::{
@@ -12,6 +11,7 @@ use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
+use conclave_core::state::view::StateView;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
@@ -148,7 +148,7 @@ impl AccessService {
         let state = State(&*snapshot);
         let id = listed_principal(call, &point, &state, &selector)?;
         Ok(v1::PrincipalAnswer {
-            principal: Some(shown(&state, id)?),
+            principal: Some(shown(&state, &point.view, id)?),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })
@@ -165,7 +165,6 @@ impl AccessService {
         let reach = point.instances_with(call, Action::ListAccess)?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let tokens = all_tokens(&state);
         // Fetch one extra record to detect whether there is another page.
         let listed =
             point.view.principals().filter(|it| Some(it.id) > after && reach.includes(it.instance));
@@ -176,7 +175,7 @@ impl AccessService {
         Ok(v1::ListPrincipalsAnswer {
             principals: records
                 .into_iter()
-                .map(|record| render::principal(&state, record, &tokens))
+                .map(|record| render::principal(&state, &point.view, record))
                 .collect(),
             next_cursor: next.unwrap_or_default(),
         })
@@ -201,7 +200,7 @@ impl AccessService {
         let Effect::Principal(id) = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         Ok(v1::PrincipalAnswer {
-            principal: Some(shown(&State(&*snapshot), id)?),
+            principal: Some(shown(&State(&*snapshot), &self.ctx.view.load(), id)?),
             log_index: done.index,
             replayed: done.replayed && made != Some(id),
         })
@@ -223,12 +222,7 @@ pub(super) fn listed_principal(
     Ok(id)
 }
 
-fn shown(state: &State<'_>, id: PrincipalId) -> Result<v1::Principal, ApiError> {
+fn shown(state: &State<'_>, view: &StateView, id: PrincipalId) -> Result<v1::Principal, ApiError> {
     let record = state.principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
-    Ok(render::principal(state, record, &all_tokens(state)))
-}
-
-/// Returns all tokens. The state indexes tokens only by id, but their number per principal is bounded.
-fn all_tokens(state: &State<'_>) -> Vec<TokenRecord> {
-    state.tokens(None, usize::MAX)
+    Ok(render::principal(state, view, record))
 }

@@ -369,9 +369,12 @@ impl AccessService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let of = of.map(|named| listed_principal(call, &point, &state, &named)).transpose()?;
-        let wanted = point.view.tokens().filter(|token| {
-            of.is_none_or(|of| token.principal == of)
-                && reach.includes(point.view.principal(token.principal).and_then(|it| it.instance))
+        let wanted: Vec<_> = match of {
+            Some(of) => point.view.tokens_of(of).collect(),
+            None => point.view.tokens().collect(),
+        };
+        let wanted = wanted.into_iter().filter(|token| {
+            reach.includes(point.view.principal(token.principal).and_then(|it| it.instance))
         });
         let (tokens, next_cursor) = page.select(wanted, |token| token.id.0);
         let tokens = tokens.into_iter().map(|token| render::token(&state, token)).collect();

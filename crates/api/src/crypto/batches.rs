@@ -15,6 +15,9 @@ use futures::future::join_all;
 use std::sync::Arc;
 use tonic::{Code, Request};
 
+pub(super) const ITEMS_PER_TURN: usize = 25;
+const SIGNATURES_PER_TURN: usize = 4;
+
 impl CryptoService {
     /// Runs `work` on each item of a batch, as [`Self::serve`] does on a single request.
     pub(super) async fn serve_batch<M, I, A>(
@@ -43,7 +46,7 @@ impl CryptoService {
                 work(self, call, item, draft).await
             }));
         }
-        let results = served(join_all(runs).await)?;
+        let results = served(in_turns(batch.as_ref(), operation, runs).await)?;
         Ok(results.into_iter().map(|result| result.map_err(|error| refusal(&error))).collect())
     }
 
@@ -94,6 +97,30 @@ impl CryptoService {
         }
         Ok((items, Request::from_parts(metadata, extensions, ())))
     }
+}
+
+/// Runs the items of a batch, a few in each turn. They wait for the audit log together.
+pub(super) async fn in_turns<F: Future>(
+    batch: Option<&Arc<BatchItems>>,
+    operation: Operation,
+    items: impl IntoIterator<Item = F>,
+) -> Vec<F::Output> {
+    let Some(batch) = batch else { return join_all(items).await };
+    let count = match operation {
+        Operation::Sign | Operation::Verify => SIGNATURES_PER_TURN,
+        _ => ITEMS_PER_TURN,
+    };
+
+    let mut items = items.into_iter().peekable();
+    let mut steps = Vec::new();
+    while items.peek().is_some() {
+        let step = join_all(items.by_ref().take(count));
+        steps.push(async {
+            batch.turn().await;
+            step.await
+        });
+    }
+    join_all(steps).await.into_iter().flatten().collect()
 }
 
 /// Makes a front end's request cost one unit per item, as a native batch does. Call it before [`CryptoService::begin_batch`].

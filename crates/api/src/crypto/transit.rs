@@ -1,6 +1,6 @@
 //! `UseTransitKey`: the operations in the formats of Vault's transit engine.
 
-use super::batches::{charge_items, refusal, served};
+use super::batches::{charge_items, in_turns, refusal, served};
 use super::fields::{version_of, within};
 use super::service::CryptoService;
 use super::signatures::{SignPurpose, input};
@@ -27,7 +27,6 @@ use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
 use data_encoding::HEXLOWER;
-use futures::future::join_all;
 use std::mem::take;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
@@ -62,7 +61,8 @@ impl CryptoService {
                 self.transit_item(call, shared, item, draft).await
             })
         });
-        let results = served(join_all(runs).await)?.into_iter().map(|item| v1::TransitResult {
+        let results = in_turns(batch.as_ref(), operation(shared.operation()), runs).await;
+        let results = served(results)?.into_iter().map(|item| v1::TransitResult {
             result: Some(item.map_or_else(|error| Refused(refusal(&error)), Done)),
         });
         Ok(Response::new(v1::TransitAnswer { results: results.collect() }))

@@ -1,7 +1,7 @@
 //! RPCs that list and search keys. Keys are shown with all due lifecycle timers applied.
 
 use super::KeysService;
-use super::scan::{KeyListFilter, by_alias, by_id, count};
+use super::scan::{KeyListFilter, Scan, by_alias, by_id, count};
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
@@ -16,6 +16,7 @@ use conclave_service::limits::{LIST_BYTES_SCANNED, LIST_SCANNED};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::visibility::Visibility;
 use conclave_service::request::{selector, validate};
+use futures::FutureExt;
 use std::collections::BTreeSet;
 
 impl KeysService {
@@ -32,14 +33,14 @@ impl KeysService {
         };
         let point = self.ctx.fresh(call).await?;
         let snapshot = self.ctx.replica().state();
-        let state = State(&*snapshot);
+        let state = || State(&*snapshot);
         let held = point.held(&point.authenticate(call)?);
-        let sight = Visibility::of(&held, Action::ListKeys, &state);
+        let sight = Visibility::of(&held, Action::ListKeys, &state());
         let (instance, ring) = match &ring {
-            None => (point.listed(call, Action::ListKeys, &state, &sight)?, None),
+            None => (point.listed(call, Action::ListKeys, &state(), &sight)?, None),
             Some(name) => {
                 let (instance, ring) =
-                    point.listed_ring(call, Action::ListKeys, &state, &sight, name)?;
+                    point.listed_ring(call, Action::ListKeys, &state(), &sight, name)?;
                 (instance, Some(ring))
             }
         };
@@ -57,12 +58,14 @@ impl KeysService {
             now_ms: point.now.at_ms,
             scan_limit: scan_limit(&request, is_whole),
         };
+        let turn = || call.turn(&point).boxed();
+        let scan = Scan { records: &*snapshot, turn: &turn };
         let cursor = request.cursor.as_str();
         let (records, next_cursor) = match order(&request, is_whole)? {
-            KeyOrder::Alias => by_alias(&state, cursor, limit, &listed)?,
+            KeyOrder::Alias => by_alias(scan, cursor, limit, &listed).await?,
             order => {
                 let after = validate::cursor(cursor)?.map(KeyId);
-                let (records, next) = by_id(&state, order, after, limit, &listed);
+                let (records, next) = by_id(scan, order, after, limit, &listed).await;
                 (records, next.map(|id| id.to_string()))
             }
         };
@@ -72,12 +75,12 @@ impl KeysService {
         } else if cursor.is_empty() && next_cursor.is_none() {
             (records.len() as u64, false)
         } else {
-            count(&state, &listed)
+            count(scan, &listed).await
         };
         Ok(v1::ListKeysAnswer {
             total,
             total_is_lower_bound,
-            keys: records.into_iter().map(|record| self.shown(&state, &point, record)).collect(),
+            keys: records.into_iter().map(|record| self.shown(&state(), &point, record)).collect(),
             next_cursor: next_cursor.unwrap_or_default(),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
         })

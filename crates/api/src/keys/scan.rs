@@ -7,6 +7,7 @@ use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::list_order::{UNNAMED, contains, listed_alias};
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
+use conclave_core::state::record_store::RecordsRead;
 use conclave_core::state::{AliasEntry, State};
 use conclave_formats::names::pkcs11;
 use conclave_proto::v1::KeyOrder;
@@ -15,8 +16,10 @@ use conclave_service::limits::{
     ALIASES_SEARCHED, LIST_BYTES_SCANNED, LIST_PAGE_BYTES, LIST_REGISTRATIONS, LIST_SCANNED,
 };
 use conclave_service::request::validate;
-use std::cell::Cell;
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
 
 /// Number of key ids read from the state per batch.
@@ -24,7 +27,8 @@ const PAGE: usize = 256;
 /// Reading backwards needs batches of several ids.
 const MIN_BATCH: usize = 8;
 /// Number of aliases read from the state per batch.
-const ALIASES: usize = 4_096;
+const ALIASES: usize = 1_024;
+const KEYS_PER_TURN: usize = 64;
 
 /// The criteria that a key must meet to appear in a listing.
 pub(super) struct KeyListFilter {
@@ -163,75 +167,91 @@ impl PageCost {
 }
 
 /// Returns a key as the page shows it, or `None` to leave it out.
-type Selection<'a> = dyn Fn(&KeyRecord) -> Option<KeyRecord> + 'a;
+type Selection<'a> = dyn Fn(&KeyRecord) -> Option<KeyRecord> + Sync + 'a;
+
+/// The records that a call reads, in steps between which other calls run.
+#[derive(Clone, Copy)]
+pub(super) struct Scan<'a> {
+    pub(super) records: &'a (dyn RecordsRead + Sync),
+    pub(super) turn: &'a (dyn Fn() -> BoxFuture<'a, ()> + Sync),
+}
+
+impl<'a> Scan<'a> {
+    fn state(self) -> State<'a> {
+        State(self.records)
+    }
+}
 
 /// Returns up to `limit` keys by age, and the cursor of the next page. The page may be short if many non-matching keys
 /// had to be scanned, or if the keys are large.
-pub(super) fn by_id(
-    state: &State<'_>,
+pub(super) async fn by_id(
+    scan: Scan<'_>,
     order: KeyOrder,
     after: Option<KeyId>,
     limit: usize,
     listed: &KeyListFilter,
 ) -> (Vec<KeyRecord>, Option<KeyId>) {
     let ids = |after| match order {
-        KeyOrder::NewestFirst => listed.ids_below(state, after),
-        _ => listed.ids(state, after),
+        KeyOrder::NewestFirst => listed.ids_below(&scan.state(), after),
+        _ => listed.ids(&scan.state(), after),
     };
-    page(state, &ids, after, limit, listed.scan_limit, &|key| listed.select(state, key))
+    page(scan, &ids, after, limit, listed.scan_limit, &|key| listed.select(&scan.state(), key))
+        .await
 }
 
 /// Like [`by_id`], but in alias order, followed by the keys that no alias has found.
-pub(super) fn by_alias(
-    state: &State<'_>,
+pub(super) async fn by_alias(
+    scan: Scan<'_>,
     cursor: &str,
     limit: usize,
     listed: &KeyListFilter,
 ) -> Result<(Vec<KeyRecord>, Option<String>), ApiError> {
     // Some clients name their objects with UUIDs, so only the ID of an existing key ends the search.
-    let identified = Uuid::try_parse(&listed.wanted).ok().and_then(|id| state.key(KeyId(id)));
+    let identified =
+        Uuid::try_parse(&listed.wanted).ok().and_then(|id| scan.state().key(KeyId(id)));
     if let Some(key) = identified.filter(|key| key.instance == listed.instance) {
-        return Ok((listed.select(state, &key).into_iter().collect(), None));
+        return Ok((listed.select(&scan.state(), &key).into_iter().collect(), None));
     }
 
     let (mut found, after) = match cursor.strip_prefix(UNNAMED) {
         Some(after) => (Vec::new(), validate::cursor(after)?.map(KeyId)),
-        None => match search(state, &listed.wanted, cursor, limit, listed) {
-            (found, None) if listed.reads_keys(state) => (found, None),
+        None => match search(scan, &listed.wanted, cursor, limit, listed).await {
+            (found, None) if listed.reads_keys(&scan.state()) => (found, None),
             done => return Ok(done),
         },
     };
     let unnamed = |key: &KeyRecord| {
-        listed.select(state, Some(key).filter(|key| !listed.has_wanted_alias(key))?)
+        listed.select(&scan.state(), Some(key).filter(|key| !listed.has_wanted_alias(key))?)
     };
     let start = after.or(Some(KeyId(Uuid::nil())));
-    let ids = |after| listed.ids(state, after);
-    let (rest, next) = page(state, &ids, start, limit - found.len(), listed.scan_limit, &unnamed);
+    let ids = |after| listed.ids(&scan.state(), after);
+    let (rest, next) =
+        page(scan, &ids, start, limit - found.len(), listed.scan_limit, &unnamed).await;
     found.extend(rest);
     Ok((found, next.map(|id| format!("{UNNAMED}{id}"))))
 }
 
 /// Returns the number of matching keys, and whether the scan has stopped early, so that there may be more.
-pub(super) fn count(state: &State<'_>, listed: &KeyListFilter) -> (u64, bool) {
+pub(super) async fn count(scan: Scan<'_>, listed: &KeyListFilter) -> (u64, bool) {
     if listed.has_only_states() {
-        let counts = KeyState::ALL.into_iter().zip(state.counts(listed.instance).keys);
+        let counts = KeyState::ALL.into_iter().zip(scan.state().counts(listed.instance).keys);
         let wanted = counts.filter(|(key_state, _)| listed.states.contains(key_state));
         return (wanted.map(|(_, keys)| keys).sum(), false);
     }
 
-    let total = Cell::new(0);
+    let total = AtomicU64::new(0);
     let count_only = |key: &KeyRecord| {
-        total.set(total.get() + u64::from(listed.select(state, key).is_some()));
+        total.fetch_add(listed.select(&scan.state(), key).is_some().into(), Relaxed);
         None
     };
-    let ids = |after| listed.ids(state, after);
-    let (_, stopped_at) = page(state, &ids, None, usize::MAX, listed.scan_limit, &count_only);
-    (total.get(), stopped_at.is_some() && !ids(stopped_at).is_empty())
+    let ids = |after| listed.ids(&scan.state(), after);
+    let (_, stopped_at) = page(scan, &ids, None, usize::MAX, listed.scan_limit, &count_only).await;
+    (total.load(Relaxed), stopped_at.is_some() && !ids(stopped_at).is_empty())
 }
 
-fn page(
-    state: &State<'_>,
-    ids: &dyn Fn(Option<KeyId>) -> Vec<KeyId>,
+async fn page(
+    scan: Scan<'_>,
+    ids: &(dyn Fn(Option<KeyId>) -> Vec<KeyId> + Sync),
     mut after: Option<KeyId>,
     limit: usize,
     scan_limit: usize,
@@ -251,15 +271,18 @@ fn page(
             }
             scanned += 1;
             after = Some(id);
-            found.extend(cost.read(state, id, select));
+            found.extend(cost.read(&scan.state(), id, select));
+            if scanned % KEYS_PER_TURN == 0 {
+                (scan.turn)().await;
+            }
         }
     }
     (found, after)
 }
 
 /// Returns up to `limit` keys with an alias containing `text`, in alias order, and the next cursor.
-fn search(
-    state: &State<'_>,
+async fn search(
+    scan: Scan<'_>,
     text: &str,
     after: &str,
     limit: usize,
@@ -269,7 +292,7 @@ fn search(
     let mut after = after.to_owned();
     let batch = ALIASES.min(listed.scan_limit);
     for _ in 0..ALIASES_SEARCHED / ALIASES {
-        let aliases = state.aliases(listed.instance, &after, batch);
+        let aliases = scan.state().aliases(listed.instance, &after, batch);
         let is_last = aliases.len() < batch;
         let mut last = None;
         for entry in aliases {
@@ -283,9 +306,12 @@ fn search(
                 read += 1;
                 let select = |key: &KeyRecord| {
                     let first = listed_alias(&key.aliases, text)?;
-                    (first == entry.name()).then(|| listed.select(state, key))?
+                    (first == entry.name()).then(|| listed.select(&scan.state(), key))?
                 };
-                found.extend(cost.read(state, entry.key(), &select));
+                found.extend(cost.read(&scan.state(), entry.key(), &select));
+                if read % KEYS_PER_TURN == 0 {
+                    (scan.turn)().await;
+                }
             }
             last = Some(entry);
         }
@@ -293,6 +319,7 @@ fn search(
         if is_last {
             return (found, None);
         }
+        (scan.turn)().await;
     }
     (found, Some(after))
 }
@@ -337,9 +364,10 @@ mod tests {
             held: HeldRoles::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
             now_ms,
         };
-        let (found, next) = by_id(&state, KeyOrder::OldestFirst, None, 100, &listed);
+        let scan = Scan { records: &records, turn: &|| Box::pin(async {}) };
+        let (found, next) = by_id(scan, KeyOrder::OldestFirst, None, 100, &listed).await;
         assert_eq!((found.len(), next), (2, Some(keys[1].id)));
-        let (found, next) = search(&state, "key", "", 100, &listed);
+        let (found, next) = search(scan, "key", "", 100, &listed).await;
         assert_eq!((found.len(), next.as_deref()), (2, Some("key-2")));
     }
 }

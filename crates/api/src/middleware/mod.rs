@@ -5,9 +5,9 @@ use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::dispatch::{Route, RouteFuture, too_many_items};
 use conclave_service::error::ApiError;
-use conclave_service::request::barrier_batcher::ReadBarrierBatcher;
 use conclave_service::request::call_context::INDEX;
 use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::worker_queues::WorkerQueues;
 use futures::FutureExt;
 use http::{HeaderName, HeaderValue, Request, Response};
 use std::convert::Infallible;
@@ -21,12 +21,12 @@ use tower::Service;
 pub struct GrpcMiddleware<S> {
     inner: S,
     ctx: Arc<NodeContext>,
-    rounds: Arc<ReadBarrierBatcher>,
+    queues: Arc<WorkerQueues>,
 }
 
 impl<S> GrpcMiddleware<S> {
-    pub(crate) fn new(inner: S, ctx: &Arc<NodeContext>, rounds: &Arc<ReadBarrierBatcher>) -> Self {
-        Self { inner, ctx: ctx.clone(), rounds: rounds.clone() }
+    pub(crate) fn new(inner: S, ctx: &Arc<NodeContext>, queues: &Arc<WorkerQueues>) -> Self {
+        Self { inner, ctx: ctx.clone(), queues: queues.clone() }
     }
 }
 
@@ -36,7 +36,7 @@ impl<S: NamedService> NamedService for GrpcMiddleware<S> {
 
 impl<S: Route> Route for GrpcMiddleware<S> {
     fn serve(&self, mut request: Request<Body>) -> RouteFuture {
-        request.extensions_mut().insert(self.rounds.clone());
+        request.extensions_mut().insert(self.queues.clone());
         finish(self.ctx.clone(), self.inner.serve(request))
     }
 }

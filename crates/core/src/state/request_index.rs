@@ -103,7 +103,10 @@ impl RequestIndex {
         for group in self.all.get(&id).into_iter().flat_map(RequestSummary::groups) {
             self.groups.remove_mut(&(group, id));
         }
-        let Some(summary) = summary else { return drop(self.all.remove_mut(&id)) };
+        let Some(summary) = summary else {
+            self.all.remove_mut(&id);
+            return;
+        };
 
         for group in summary.groups() {
             self.groups.insert_mut((group, id));

@@ -19,7 +19,7 @@ use crate::mutants::Mutant;
 use crate::seal::model::SealRecord;
 use crate::state::{self, State};
 use crate::time::EntryTime;
-use rpds::RedBlackTreeMapSync;
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -55,6 +55,7 @@ struct AccessIndex {
     credentials: PersistentMap<String, PrincipalId>,
     issuers: PersistentMap<String, Arc<IssuerRecord>>,
     tokens: PersistentMap<TokenId, Arc<TokenRecord>>,
+    token_owners: RedBlackTreeSetSync<(PrincipalId, TokenId)>,
     revoked_logins: PersistentMap<Uuid, Arc<LoginRevocations>>,
     bindings: PersistentMap<Subject, Vec<BindingRecord>>,
     /// By the key of their record.
@@ -169,6 +170,7 @@ impl StateView {
             // Acceptances only permit more.
             accepted: _,
             tokens: _,
+            token_owners: _,
             revoked_logins: _,
         } = &**access;
         // An instance's record has its name too.
@@ -198,6 +200,13 @@ impl StateView {
     /// All tokens, ascending by id.
     pub fn tokens(&self) -> impl Iterator<Item = &TokenRecord> {
         self.access.tokens.values().map(Arc::as_ref)
+    }
+
+    /// The tokens of one principal, ascending by id.
+    pub fn tokens_of(&self, principal: PrincipalId) -> impl Iterator<Item = &TokenRecord> {
+        let [first, last] = [Uuid::nil(), Uuid::max()].map(|id| (principal, TokenId(id)));
+        let own = self.access.token_owners.range(first..=last);
+        own.filter_map(|(_, id)| self.access.tokens.get(id)).map(Arc::as_ref)
     }
 
     /// Returns the access key with this id, and its owner.
@@ -330,7 +339,7 @@ impl AccessIndex {
             access.principals.insert_mut(record.id, Arc::new(record));
         }
         for record in state.tokens(None, usize::MAX) {
-            access.tokens.insert_mut(record.id, Arc::new(record));
+            access.set_token(record.id, Some(record));
         }
         for (key, value) in
             state.0.range(Table::LoginRevocations, Bound::Unbounded, Bound::Unbounded, usize::MAX)
@@ -355,6 +364,16 @@ impl AccessIndex {
         access
     }
 
+    fn set_token(&mut self, id: TokenId, record: Option<TokenRecord>) {
+        if let Some(old) = self.tokens.get(&id) {
+            self.token_owners.remove_mut(&(old.principal, id));
+        }
+        if let Some(new) = &record {
+            self.token_owners.insert_mut((new.principal, id));
+        }
+        set(&mut self.tokens, id, record.map(Arc::new));
+    }
+
     /// Reloads one modified or deleted record from `state`.
     fn follow(&mut self, state: &State<'_>, table: Table, key: &[u8]) {
         match table {
@@ -375,7 +394,7 @@ impl AccessIndex {
             }
             Table::Tokens => {
                 let id = TokenId(id_of(key));
-                set(&mut self.tokens, id, state.token(id).map(Arc::new));
+                self.set_token(id, state.token(id));
             }
             Table::LoginRevocations => {
                 let id = id_of(key);

@@ -2,7 +2,7 @@
 
 use super::disclosed_uses::DisclosedUses;
 use super::invalid_message;
-use crate::crypto::batches::{refusal, served};
+use crate::crypto::batches::{ITEMS_PER_TURN, refusal, served};
 use crate::crypto::fields::BoundData;
 use crate::crypto::service::CryptoService;
 use conclave_core::audit::journal::Operation;
@@ -86,7 +86,9 @@ impl CryptoService {
             if bytes >= RESULT_BYTES {
                 break;
             }
-            tokio::task::consume_budget().await;
+            if let Some(batch) = batch.as_ref().filter(|_| pending.len() % ITEMS_PER_TURN == 0) {
+                batch.turn().await;
+            }
         }
 
         disclosed.write(&self.journal, self.ctx.clock.wall_ms()).await?;

@@ -17,12 +17,8 @@ use conclave_core::state::view::StateView;
 use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_proto::v1;
 
-/// Renders a principal with its credentials. Entries of `tokens` that belong to other principals are ignored.
-pub fn principal(
-    state: &State<'_>,
-    record: PrincipalRecord,
-    tokens: &[TokenRecord],
-) -> v1::Principal {
+/// Renders a principal with its credentials.
+pub fn principal(state: &State<'_>, view: &StateView, record: PrincipalRecord) -> v1::Principal {
     let credentials = record.credentials().map(|credential| v1::Credential {
         kind: kind(&credential).to_owned(),
         id: credential.id(),
@@ -30,7 +26,7 @@ pub fn principal(
         last_used_at: state.credential_used_at_ms(&credential.id()).map(timestamp),
     });
     let credentials: Vec<_> = credentials.collect();
-    let own = tokens.iter().filter(|token| token.principal == record.id && !token.revoked);
+    let own = view.tokens_of(record.id).filter(|token| !token.revoked);
     let own = own.map(|token| v1::Credential {
         kind: if token.access_key.is_some() { "access-key" } else { "token" }.to_owned(),
         id: token.id.to_string(),

@@ -249,11 +249,10 @@ impl AccessContext<'_> {
     fn add_credentials(&mut self, id: PrincipalId) {
         let Some(principal) = self.state.principal(id) else { return };
         let now_ms = self.point.now.rights_ms();
-        let valid = self.point.view.tokens().filter(|token| {
-            token.principal == id
-                && !token.revoked
-                && token.expires_at_ms.is_none_or(|end| now_ms < end)
-        });
+        let valid =
+            self.point.view.tokens_of(id).filter(|token| {
+                !token.revoked && token.expires_at_ms.is_none_or(|end| now_ms < end)
+            });
         let (access_keys, tokens): (Vec<_>, Vec<_>) =
             valid.partition(|token| token.access_key.is_some());
         let sessions = tokens.iter().filter(|token| token.session.is_some()).count();

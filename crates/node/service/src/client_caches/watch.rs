@@ -169,6 +169,9 @@ impl KeyWatch {
             return Ok(());
         }
 
+        if is_first {
+            self.call.turn(&point).await;
+        }
         let limit_ms = if is_first { u64::MAX } else { self.age_ms() + WATCH_RECHECK_MS };
         self.authorize_affected(&scopes, &point, limit_ms, answer).await?;
 
@@ -235,7 +238,7 @@ impl KeyWatch {
         let mut has_time = true;
         for (done, index) in affected.into_iter().enumerate() {
             if has_time && done > 0 && done.is_multiple_of(WATCH_STEP_ITEMS) {
-                tokio::task::yield_now().await;
+                self.call.turn(point).await;
                 has_time = self.age_ms() < limit_ms;
             }
             let permit =

@@ -24,7 +24,7 @@ struct ReadBarrierBatch {
 
 /// Batches the read barrier requests of the calls on one runtime.
 #[derive(Default)]
-pub struct ReadBarrierBatcher {
+pub(crate) struct ReadBarrierBatcher {
     /// The batch whose barrier request has not been sent yet, which new calls may still join.
     gathering: Mutex<Option<Arc<ReadBarrierBatch>>>,
 }

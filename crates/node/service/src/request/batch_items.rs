@@ -21,6 +21,13 @@ impl BatchItems {
         Arc::new(Self { call, shared, has_items: AtomicBool::new(false) })
     }
 
+    /// Waits for the turn of the next few items.
+    pub async fn turn(&self) {
+        if let Ok(point) = &self.shared.point {
+            self.call.turn(point).await;
+        }
+    }
+
     /// Returns the context of the next item, and counts it against the rate limit of its source.
     pub fn item(self: &Arc<Self>) -> Result<CallContext, ApiError> {
         // The batch's own call was counted for the first item.

@@ -2,18 +2,20 @@
 pub use conclave_formats::metadata::INDEX;
 pub(crate) use conclave_formats::metadata::MIN_INDEX;
 
-use super::barrier_batcher::ReadBarrierBatcher;
 use super::call_batch::CallBatch;
 use super::call_rate_limits::CallRateLimits;
 use super::deadline::Deadline;
 use super::selector::{self, InstanceSelector};
+use super::turns::Tenant;
 use super::validate;
 use super::view_and_time::ViewAndTime;
+use super::worker_queues::WorkerQueues;
 use crate::access::client_identity::PeerIdentity;
 use crate::access::credential::{self, PresentedCredential};
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
+use conclave_core::access::AccessLookup;
 use conclave_core::access::last_use::Validity;
 use conclave_core::access::request_charges::RequestCharges;
 use conclave_core::audit::attempt::Attempt;
@@ -69,8 +71,10 @@ pub struct CallContext {
     pub(crate) confirms_first: bool,
     /// See [`ACCEPT`].
     pub(crate) accepted: Consequences,
-    /// The read barrier batcher of the runtime that serves this call.
-    pub(crate) rounds: Arc<ReadBarrierBatcher>,
+    /// Whether the call [takes a turn](Self::turn) after each read barrier.
+    pub takes_turns: bool,
+    /// The queues of the runtime that serves this call.
+    pub(crate) worker: Arc<WorkerQueues>,
     /// Verifies JWTs against the keys of the trusted issuers.
     pub(crate) issuers: Arc<JwtVerifier>,
     /// Unwraps the secret of an access key, and decrypts a login token. Set only if the call has one of them.
@@ -94,6 +98,7 @@ pub(super) struct CallProgress {
     principal: OnceLock<PrincipalId>,
     /// The credential that was presented, once it has been identified.
     audit_credential: OnceLock<Option<CallerCredential>>,
+    tenant: OnceLock<Tenant>,
     /// The idempotency key, if the client has chosen it.
     message_request: OnceLock<RequestId>,
     /// The key or instance that the call targets, once resolved.
@@ -152,7 +157,8 @@ impl CallContext {
             reason: self.reason.clone(),
             confirms_first: self.confirms_first,
             accepted: self.accepted,
-            rounds: self.rounds.clone(),
+            takes_turns: false,
+            worker: self.worker.clone(),
             issuers: self.issuers.clone(),
             wrapping_keys: self.wrapping_keys.clone(),
             replica: self.replica.clone(),
@@ -163,6 +169,17 @@ impl CallContext {
             entropy: self.entropy.clone(),
             progress: CallProgress::default(),
         }
+    }
+
+    /// Waits until the call may do the next step of some long work, which should take about 100 microseconds.
+    pub async fn turn(&self, point: &ViewAndTime) {
+        let tenant = self.progress.tenant.get_or_init(|| {
+            let caller = self.identify(&point.view, point.now.rights_ms());
+            let principal = caller.map_or(PrincipalId::NOBODY, |caller| caller.principal());
+            let team = point.view.principal(principal).and_then(|record| record.instance);
+            Tenant { instance: team.or_else(|| point.instance(self.instance.as_ref())), principal }
+        });
+        self.worker.turns.take(*tenant).await;
     }
 
     /// Splits the instance off the name of something new. With a fixed instance, the slash stays an invalid character.

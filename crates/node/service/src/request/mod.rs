@@ -2,7 +2,7 @@
 
 pub(crate) mod authenticate;
 pub mod availability;
-pub mod barrier_batcher;
+mod barrier_batcher;
 pub mod batch_items;
 pub mod call_batch;
 pub mod call_context;
@@ -22,6 +22,8 @@ pub(crate) mod replacement_watch;
 pub mod selector;
 pub(crate) mod shared_result;
 pub mod token_bucket;
+mod turns;
 pub mod validate;
 mod view_and_time;
 pub mod visibility;
+pub mod worker_queues;

@@ -221,9 +221,14 @@ impl NodeContext {
             return Ok(self.local());
         }
         let (times, timeout) = (&self.metrics.barriers, call.deadline.remaining());
-        let barrier = call.rounds.barrier(self.replica(), times, &self.availability, timeout).await;
+        let barrier =
+            call.worker.barriers.barrier(self.replica(), times, &self.availability, timeout).await;
         let covered = self.covered(barrier.map_err(|cause| self.availability.refusal(cause))?);
         self.prepare(call, &covered.point).await;
+        if call.takes_turns {
+            // Boxed, because the future of an encryption would grow.
+            Box::pin(call.turn(&covered.point)).await;
+        }
         // A barrier covers every index that any node has returned, so a higher `min_index` is invalid.
         match call.min_index {
             Some(seen) if seen > covered.covers => Err(ApiError::field(
@@ -277,14 +282,14 @@ impl NodeContext {
         ViewAndTime { view, now }
     }
 
-    /// Returns the state at or above log `index`, catching up if needed. Used to render a mutation's response.
+    /// Returns the state at or above log `index`, once the view has it too. Used to render a mutation's response.
     pub async fn state_at(
         &self,
         index: u64,
         deadline: &Deadline,
     ) -> Result<Box<dyn AppliedStateRecords>, ApiError> {
         let state = self.replica().state();
-        if state.applied_index() >= index {
+        if state.applied_index().min(self.view.load().index()) >= index {
             return Ok(state);
         }
         drop(state);

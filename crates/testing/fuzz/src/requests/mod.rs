@@ -5,7 +5,7 @@ mod node;
 
 pub(crate) use http_request::HttpRequest;
 
-use crate::input::{parts, runtime};
+use crate::input::{parts, runtime, split_once};
 use conclave_api::testing::START_MS;
 use http::HeaderValue;
 use node::{Api, Node};
