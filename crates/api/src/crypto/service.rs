@@ -12,6 +12,8 @@ use conclave_service::request::node_context::NodeContext;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
+const BYTES_WITHOUT_TURN: usize = 16 << 10;
+
 /// Implements the `Crypto` gRPC service.
 pub struct CryptoService {
     pub(crate) ctx: Arc<NodeContext>,
@@ -37,12 +39,14 @@ impl CryptoService {
         ) -> Result<Unaudited<A>, ApiError>,
     ) -> Result<Response<A>, Status> {
         // The record is begun first, so that a call with invalid metadata leaves one too.
-        let mut draft = AuditDraft::new(operation, size(request.get_ref()));
+        let bytes = size(request.get_ref());
+        let mut draft = AuditDraft::new(operation, bytes);
         let call = draft.requested(&request).and_then(|()| self.ctx.call(&request));
 
         let mut is_reason_recorded = false;
         let outcome = match call {
-            Ok(call) => {
+            Ok(mut call) => {
+                call.takes_turns = bytes > BYTES_WITHOUT_TURN;
                 let outcome = work(self, &call, request.into_inner(), &mut draft).await;
                 is_reason_recorded = call.is_reason_recorded();
                 outcome.map_err(|error| draft.failed(&self.ctx, &call, error))

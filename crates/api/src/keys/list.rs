@@ -58,7 +58,7 @@ impl KeysService {
             now_ms: point.now.at_ms,
             scan_limit: scan_limit(&request, is_whole),
         };
-        let turn = || call.turn(&point).boxed();
+        let turn = || call.charged_turn(&point, instance).boxed();
         let scan = Scan { records: &*snapshot, turn: &turn };
         let cursor = request.cursor.as_str();
         let (records, next_cursor) = match order(&request, is_whole)? {

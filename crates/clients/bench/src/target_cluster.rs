@@ -60,7 +60,10 @@ impl TargetCluster {
     }
 
     /// Connects to the development cluster that has this folder.
-    pub(crate) async fn in_folder(folder: &Path) -> Result<Self, Error> {
+    ///
+    /// # Errors
+    /// The folder has no running cluster.
+    pub async fn in_folder(folder: &Path) -> Result<Self, Error> {
         let DevClusterFile { nodes, token_file, ca_cert, debug_build } = dev(folder)?;
         let addrs: Vec<_> = nodes.iter().map(|node| node.api.clone()).collect();
         let pids = nodes.iter().map(|node| node.pid).collect();

@@ -93,7 +93,8 @@ impl ClusterConnections {
     }
 
     /// Returns the same connections for the holder of another token.
-    pub(crate) fn with_token(self, token: &str) -> Self {
+    #[must_use]
+    pub fn with_token(self, token: &str) -> Self {
         Self { bearer: format!("Bearer {token}").parse().expect("a token is ASCII text"), ..self }
     }
 
@@ -116,12 +117,14 @@ impl ClusterConnections {
         echo.call(0).await.is_ok()
     }
 
-    pub(crate) fn channel(&self, place: NodeSelector, slot: usize) -> Channel {
+    /// Returns the connection for a slot.
+    pub fn channel(&self, place: NodeSelector, slot: usize) -> Channel {
         let channels = self.of(place);
         channels[slot % channels.len()].clone()
     }
 
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
+    /// Adds the token and a deadline to a message.
+    pub fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.metadata_mut().insert("authorization", self.bearer.clone());
         request.set_timeout(DEADLINE);
@@ -156,7 +159,8 @@ fn read<T, E: ToString>(path: &Path, parse: fn(&InputText) -> Result<T, E>) -> R
     })
 }
 
-pub(crate) fn refused(status: tonic::Status) -> Error {
+/// Converts the status of a failed call.
+pub fn refused(status: tonic::Status) -> Error {
     Error::from_status(&status, "the node")
 }
 

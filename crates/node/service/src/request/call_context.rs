@@ -182,6 +182,12 @@ impl CallContext {
         self.worker.turns.take(*tenant).await;
     }
 
+    /// Like [`Self::turn`], for a step that costs as much of the quota of `instance` as a call.
+    pub async fn charged_turn(&self, point: &ViewAndTime, instance: InstanceId) {
+        self.quota.count_step(instance, self.deadline.elapsed_ms());
+        self.turn(point).await;
+    }
+
     /// Splits the instance off the name of something new. With a fixed instance, the slash stays an invalid character.
     pub fn split_instance<'a>(
         &self,

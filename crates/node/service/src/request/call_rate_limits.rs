@@ -115,6 +115,13 @@ impl CallRateLimits {
         self.without_role.take_back(who, now_ms / ROLELESS_PERIOD_S);
     }
 
+    /// Charges an instance's quota, if it has one, for a further step of a call that it has admitted.
+    pub(crate) fn count_step(&self, instance: InstanceId, now_ms: u64) {
+        if let Some(limiter) = self.of_instances.lock().get(&instance) {
+            limiter.add_debt(&(), now_ms);
+        }
+    }
+
     /// Counts a call against an instance's quota of `per_second` calls.
     pub(crate) fn count_instance(
         &self,

@@ -8,6 +8,7 @@ pub mod call_batch;
 pub mod call_context;
 mod call_metadata;
 pub mod call_rate_limits;
+mod change_windows;
 pub(crate) mod deadline;
 mod denial;
 pub(crate) mod fair_queue;

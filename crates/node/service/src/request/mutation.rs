@@ -1,6 +1,7 @@
 //! The mutation pipeline: authorize, prepare a command, propose it and read back the outcome.
 
 use super::call_context::{CallContext, IdempotencyKey};
+use super::change_windows::ChangeWindows;
 use super::node_context::NodeContext;
 use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ViewAndTime};
@@ -16,6 +17,7 @@ use conclave_core::approvals::{own_role, repeated};
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::journal::AuditOutcome;
+use conclave_core::codec;
 use conclave_core::feature_levels;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId};
 use conclave_core::keys::model::KeyRecord;
@@ -224,6 +226,7 @@ pub struct MutationPipeline {
     ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     pub(crate) prover: ProposalSigner,
+    windows: ChangeWindows,
 }
 
 impl MutationPipeline {
@@ -232,7 +235,7 @@ impl MutationPipeline {
         entropy: Arc<dyn Entropy>,
         prover: ProposalSigner,
     ) -> Self {
-        Self { ctx, entropy, prover }
+        Self { ctx, entropy, prover, windows: ChangeWindows::default() }
     }
 
     /// Runs a mutation like [`MutationPipeline::run_or_wait`], but returns an error if it needs approval first.
@@ -413,6 +416,14 @@ impl MutationPipeline {
         }
 
         let charge = self.charge_without_role(call, &caller, &command)?;
+        let _place = match command.is_stop() {
+            true => None,
+            false => {
+                let (bytes, patience) =
+                    (codec::encode(&command).len(), call.deadline.remaining() / 2);
+                self.windows.enter(caller.principal(), bytes, patience).await
+            }
+        };
 
         // A node of the previous release cannot decode a newer field, so that stays unset below its feature level.
         let IdempotencyKey { id: request, digest: request_digest } = idempotency;

@@ -65,10 +65,21 @@ impl<K: Ord> RateLimiter<K> {
             *bucket = RateLimitBucket { level, at_ms: now_ms };
             return Err(Duration::from_millis(UNIT.abs_diff(level).div_ceil(self.per_second)));
         }
-        let lowest = -LONGEST_DEBT_MS.saturating_mul(self.per_second.cast_signed());
-        let level = (available - i64::from(cost) * UNIT).max(lowest);
+        let level = (available - i64::from(cost) * UNIT).max(self.lowest());
         *bucket = RateLimitBucket { level, at_ms: now_ms };
         Ok(())
+    }
+
+    /// Charges one more unit to a request that was admitted, even if that leaves a debt.
+    pub(crate) fn add_debt(&self, who: &K, now_ms: u64) {
+        if let Some(bucket) = self.buckets.lock().get_mut(who) {
+            bucket.level = (self.level_at(*bucket, now_ms) - UNIT).max(self.lowest());
+            bucket.at_ms = now_ms;
+        }
+    }
+
+    fn lowest(&self) -> i64 {
+        -LONGEST_DEBT_MS.saturating_mul(self.per_second.cast_signed())
     }
 
     /// Refunds one request that was counted for `who`.
