@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tonic::{Code, Status};
 
+const CALLS_PER_TENANT: usize = 512;
+
 #[derive(Clone, Copy, Debug)]
 pub enum Noise {
     /// What the others are compared with.
@@ -78,7 +80,7 @@ impl<'a> NoisyCalls<'a> {
         target: &TargetCluster,
         stopped: oneshot::Receiver<()>,
     ) -> Result<f64, Error> {
-        let tenants = (0..noise.concurrent_calls().div_ceil(512))
+        let tenants = (0..noise.concurrent_calls().div_ceil(CALLS_PER_TENANT))
             .map(|_| Tenant::connect(target, "noisy", &owned.token));
         let calls =
             Self { noise, owned, tenants: try_join_all(tenants).await?, served: Cell::new(0) };
@@ -93,7 +95,7 @@ impl<'a> NoisyCalls<'a> {
 
     async fn repeat(&self, slot: usize) -> Result<(), Error> {
         loop {
-            match self.call(&self.tenants[slot / 512], slot).await {
+            match self.call(&self.tenants[slot / CALLS_PER_TENANT], slot).await {
                 Ok(()) => self.served.update(|served| served + 1),
                 Err(status) if status.code() == Code::ResourceExhausted => {
                     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -148,9 +150,12 @@ impl<'a> NoisyCalls<'a> {
                 Ok(())
             }
             RsaSignatures => {
-                let input = Some(v1::sign_request::Input::Message(vec![7; 64]));
-                let items =
-                    vec![v1::SignRequest { key: "rsa".to_owned(), input, ..Default::default() }; 4];
+                let item = v1::SignRequest {
+                    key: "rsa".to_owned(),
+                    message: vec![7; 64],
+                    ..Default::default()
+                };
+                let items = vec![item; 4];
                 crypto.batch_sign(tenant.request(v1::BatchSignRequest { items })).await.map(drop)
             }
             RsaKeys => {

@@ -120,7 +120,7 @@ impl NoisyTenant {
         let request =
             tenant.request(v1::GenerateBranchKeyRequest { key: key.clone(), ..Default::default() });
         let made = CryptoClient::new(tenant.channel(0)).generate_branch_key(request).await;
-        let v1::GenerateBranchKeyAnswer { key_id, version, seal_generation, .. } =
+        let v1::BranchKeyAnswer { key_id, version, seal_generation, .. } =
             made.map_err(refused)?.into_inner();
         let cached = v1::CachedUse {
             key,
