@@ -92,10 +92,11 @@ def main() -> None:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             cluster = development_cluster([args.program.resolve()], folder, os.environ, ["--nodes", "1"])
             worlds.append(World(stack.enter_context(cluster).directory, instances))
-        worlds[0].http.close()
 
         print(f"{'call':40} {'caller':8} {'usual µs':>9} {'large µs':>9} {'ratio':>6}")
         for name in filter(re.compile(args.only).search, table):
+            for world in worlds:
+                world.reconnect()
             try:
                 caller, (usual, large) = measure(worlds, table[name])
             except RefusedError as refused:

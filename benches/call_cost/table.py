@@ -12,7 +12,7 @@ Row = Callable[[World], Message]
 DATA = b64encode(b"sixteen bytes...").decode()
 SCOPE = f"instance:{TEAM}"
 PAGE = {"limit": 5}
-PUBLIC_KEY = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----"
+
 
 
 def random(count: int) -> str:
@@ -128,7 +128,7 @@ def certificate_name(w: World) -> Message:
 
 
 def subscription(w: World) -> Message:
-    return {"name": w.name(), "email": "ops@example.org", "events": ["key.purged"]}
+    return {"name": w.name(), "email": "ops@example.org", "events": ["key.material_erased"]}
 
 
 def manifest(w: World) -> Message:
@@ -137,6 +137,10 @@ def manifest(w: World) -> Message:
 
 def encryption(w: World) -> Message:
     return kept(w) | {"plaintext": DATA}
+
+
+def public_key(w: World, field: str, algorithm: str = "ed25519") -> Message:
+    return {field: w.prepare("Crypto/GetPublicKey", **kept(w, algorithm))["der"]}
 
 
 def ciphertext(w: World) -> Message:
@@ -241,7 +245,6 @@ CALLS = (
         ReadReportData=constant(part="REPORT_PART_KEYS"),
         GetInstanceReport=EMPTY,
     )
-    | rows("Bench", Echo=EMPTY, Count=EMPTY)
     | rows(
         "Crypto",
         Encrypt=encryption,
@@ -260,9 +263,7 @@ CALLS = (
         BatchVerify=batch(signature),
         BatchMac=batch(lambda w: message(w, "hmac-sha256")),
         GetPublicKey=lambda w: kept(w, "ed25519"),
-        DeriveSharedSecret=lambda w: (
-            kept(w, "x25519") | {"peerPublicKey": w.prepare("Crypto/GetPublicKey", **kept(w, "x25519"))["der"]}
-        ),
+        DeriveSharedSecret=lambda w: kept(w, "x25519") | public_key(w, "peerPublicKey", "x25519"),
         Encapsulate=lambda w: kept(w, "ml-kem-768"),
         Decapsulate=lambda w: (
             kept(w, "ml-kem-768") | answered(w, "Crypto/Encapsulate", kept(w, "ml-kem-768"), "ciphertext")
@@ -272,7 +273,7 @@ CALLS = (
         SignJwt=lambda w: kept(w, "ed25519") | {"claims": "{}"},
         CreateCsr=lambda w: kept(w, "ed25519") | {"subject": "CN=shop"},
         GenerateBranchKey=cacheable,
-        DecryptBranchKey=lambda w: answered(w, "Crypto/GenerateBranchKey", cacheable(w), "ciphertext"),
+        DecryptBranchKey=lambda w: {"ciphertext": w.prepare("Crypto/GenerateBranchKey", **cacheable(w))["wrapped"]},
         GetBranchKeys=batch(lambda w: cacheable(w) | {"purpose": "BRANCH_KEY_PURPOSE_ENCRYPT"}),
         GenerateMessageKey=cacheable,
         DecryptMessageKey=lambda w: answered(w, "Crypto/GenerateMessageKey", cacheable(w), "header"),
@@ -310,9 +311,8 @@ CALLS = (
         "Keys",
         CreateKey=lambda w: {"alias": w.name()},
         ImportKey=lambda w: {"alias": w.name(), "algorithm": "aes-256-gcm", "plain": random(32)},
-        ImportPublicKey=lambda w: {"alias": w.name(), "algorithm": "ed25519", "publicKey": PUBLIC_KEY},
+        ImportPublicKey=lambda w: {"alias": w.name(), "algorithm": "ed25519"} | public_key(w, "publicKey"),
         CheckKeyChanges=lambda w: kept(w) | {"actions": ["DisableKey"]},
-        GetImportParams=EMPTY,
         GetKey=kept,
         ListKeys=constant(**PAGE),
         ListUpcoming=constant(**PAGE),
@@ -339,7 +339,7 @@ CALLS = (
         SetPublication=lambda w: key(w, algorithm="ed25519") | {"publishAheadS": 60},
         GetJwks=lambda w: kept(w, "ed25519"),
         DescribeKeyPair=lambda w: kept(w, "ed25519"),
-        SetCertificate=lambda w: kept(w, "ed25519") | {"remove": True},
+        SetCertificate=lambda w: kept(w, "ed25519") | {"remove": True, "version": 1},
         TrimKey=trimmable,
         SyncKey=key,
         RegisterResource=lambda w: key(w) | {"resource": "bucket"},
@@ -350,16 +350,14 @@ CALLS = (
         GetErasure=purged,
         ListErasures=constant(**PAGE),
         CreateObject=constant(randomBytes=32),
-        UpdateObject=lambda w: kmip_object(w) | {"addAttribute": {"name": "Name", "text": w.name()}},
+        UpdateObject=lambda w: kmip_object(w) | {"addAttribute": {"name": f"x-{w.name()}", "text": w.name()}},
         LocateObjects=constant(attributes=[{"name": "Name", "text": "disk"}]),
         ImportObject=lambda w: {"identifier": w.name(), "object": {"material": random(32)}},
     )
     | rows("Manifests", ExportManifest=constant(instance=TEAM), DiffManifest=manifest, ApplyManifest=manifest)
     | rows(
         "Operator",
-        GetChallenge=EMPTY,
         Status=EMPTY,
-        FindMembers=EMPTY,
         InviteMember=constant(node=2),
         InviteWitness=constant(node=9),
         RevokeCertificate=lambda _: {"sha256": random(32), "expiresAt": "2099-01-01T00:00:00Z"},
@@ -379,13 +377,16 @@ CALLS = (
 UNTIMED = {
     "it needs custodians, or ends the cluster's service": [
         "Init", "InitWithPlan", "SubmitShare", "Drill", "SubmitProof", "Rekey", "RotateWrappingKey", "EndRenewal",
-        "StopRecovery", "Seal", "VoteAutoUnseal", "DisableAutoUnseal", "ReviewCeremony",
+        "StopRecovery", "Seal", "VoteAutoUnseal", "DisableAutoUnseal", "ReviewCeremony", "GetChallenge",
     ],
     "it needs another node, a restore, a clock jump or a place for backups": [
         "AddMember", "ChangeMember", "RecordDestroyedDisk", "AcceptTime", "ConfirmRestore", "ApplyLedger", "ClearClaim",
-        "AcknowledgeDeletions", "ScheduleBackups", "PreviewBackupSchedule",
+        "AcknowledgeDeletions", "ScheduleBackups", "PreviewBackupSchedule", "FindMembers",
     ],
-    "its cost is that of RSA or of a delivery": ["CreateImportParams", "DecryptAsymmetric", "TestSubscription"],
+    "its cost is that of RSA or of a delivery": [
+        "CreateImportParams", "GetImportParams", "DecryptAsymmetric", "TestSubscription",
+    ],
+    "only the benchmark calls it": ["Echo", "Count"],
     "watch_cost.py measures it": ["WatchKeys"],
 }  # fmt: skip
 

@@ -60,7 +60,11 @@ class World(Connection):
 
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(self._add_other_instance, range(other_instances)))
+
+    def reconnect(self) -> None:
+        """A node closes an idle connection."""
         self.http.close()
+        self.prepare("Access/GetCaller")
 
     def name(self) -> str:
         return f"name-{next(self._numbers)}"

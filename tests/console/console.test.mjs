@@ -285,8 +285,9 @@ test("a key is edited with the keyboard alone, and keeps what others have change
         }
     };
     const activate = async (target) => { await tabTo(target); await page.keyboard.press("Enter"); };
-    const confirmed = async (button) => {
+    const confirmed = async (button, name) => {
         await activate(page.getByRole("button", { name: button }));
+        if (name) await type({ [`Type ${name} to confirm`]: name });
         await activate(page.getByRole("button", { name: "Confirm" }));
         await heading(page, /^(edited|default\/edited|Aliases of)/);
         return cli("key", "show", "edited").key;
@@ -309,7 +310,7 @@ test("a key is edited with the keyboard alone, and keeps what others have change
 
     await type({ "Expires (UTC)": "2090-03-01" });
     cli("key", "update", "edited", "--label", "kept=2");
-    const key = await confirmed("Save");
+    const key = await confirmed("Save", "default/edited");
     assert.deepEqual([key.description, key.labels], [scripts[1], { kept: "2", new: `</textarea>${scripts[0]}` }]);
     assert.deepEqual([key.rotation.every_s, key.expires_at.slice(0, 16)], [30 * 86_400, "2090-03-01T00:00"]);
     await activate(page.getByRole("link", { name: "Edit…" }));
@@ -444,7 +445,7 @@ test("a security officer takes a principal from its creation to its end", async 
     await change(page, "Remove Reader");
     await page.getByText("No role is bound").waitFor();
     await change(page, /^Revoke .*corp:abel-1/);
-    await change(page, "Revoke the token");
+    await change(page, "Revoke the token", "abel");
     await change(page, "Remove from clerks");
     await change(page, "Disable…");
     await heading(page, "abel Disabled");

@@ -183,7 +183,7 @@ test("a signature for another request or origin, or without user verification, i
     for (const wrong of [{ signed: otherChallenge }, { at: onLocalhost(1) }, { userVerification: "discouraged" }]) {
         await device.send("setUserVerified", { isUserVerified: !wrong.userVerification });
         await submit(wrong);
-        await refused(phone, /signature/);
+        await refused(phone, wrong.userVerification ? "without verifying its user" : "has signed this request at its own address");
         assert.deepEqual([requestOf(id).state, requestOf(other).state], ["open", "open"], JSON.stringify(wrong));
     }
 

@@ -158,9 +158,13 @@ export async function signIn(page, token, at = here) {
 export const press = (page, name) =>
     page.getByRole("link", { name }).or(page.getByRole("button", { name })).first().click();
 
-export const heading = (page, name) => page.getByRole("heading", { level: 1, name }).waitFor();
-export const said = (page, text) => page.getByRole("status").filter({ hasText: text }).waitFor();
-export const refused = (page, text) => page.getByRole("alert").filter({ hasText: text }).waitFor();
+/** A failure says what the page shows instead. */
+const appears = (locator) => locator.waitFor().catch(async (error) => {
+    throw new Error(`${error.message}\n${await locator.page().locator("main").innerText()}`);
+});
+export const heading = (page, name) => appears(page.getByRole("heading", { level: 1, name }));
+export const said = (page, text) => appears(page.getByRole("status").filter({ hasText: text }));
+export const refused = (page, text) => appears(page.getByRole("alert").filter({ hasText: text }));
 
 /** Submits the confirmation that is open, with the name that it must ask for, if any. */
 export async function confirm(page, name) {

@@ -2,14 +2,14 @@
 
 mod accept_approvers;
 mod bulk;
+mod list;
 pub mod parse;
 mod policies;
 
 use crate::handler_macro::handlers;
-use conclave_core::approvals::listing::{self, RequestFilter};
 use conclave_core::approvals::{ApprovalRecord, is_visible_to};
-use conclave_core::ids::{ApprovalId, InstanceId, KeyId, PrincipalId};
-use conclave_core::machine::command::{Approve, Command, RejectApproval, Scope, WithdrawApproval};
+use conclave_core::ids::{ApprovalId, PrincipalId};
+use conclave_core::machine::command::{Approve, Command, RejectApproval, WithdrawApproval};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
@@ -20,12 +20,10 @@ use conclave_proto::{rpc, v1};
 use conclave_service::approvals::access_context::node_addresses;
 use conclave_service::approvals::render;
 use conclave_service::error::ApiError;
-use conclave_service::limits::LIST_PAGE_BYTES;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::read_point::AccessTarget;
-use conclave_service::request::{selector, validate};
+use conclave_service::request::validate;
 use std::sync::Arc;
 
 /// Implements the `Approvals` gRPC service. See `proto/conclave/v1/approvals.proto`.
@@ -37,65 +35,6 @@ pub struct ApprovalsService {
 conclave_proto::approvals_calls! { handlers Approvals for ApprovalsService, get_ref }
 
 impl ApprovalsService {
-    async fn list_approvals<'a>(
-        &self,
-        call: &CallContext,
-        request: &'a v1::ListApprovalsRequest,
-    ) -> Result<v1::ListApprovalsAnswer, ApiError> {
-        let limit = validate::limit(request.limit)?;
-        let after = validate::cursor(&request.cursor)?.map(ApprovalId);
-        let wanted = parse::approval_state(&request.state)?;
-        let point = self.ctx.fresh(call).await?;
-        let who = point.authenticate(call)?;
-        let snapshot = self.ctx.replica().state();
-        let state = State(&*snapshot);
-
-        let given = |text: &'a String| Some(text.as_str()).filter(|text| !text.is_empty());
-        let requester = given(&request.requested_by).map(validate::principal).transpose()?;
-        let instance =
-            given(&request.instance).map(|it| selector::instance("instance", it)).transpose()?;
-        let key = given(&request.key_id).map(|id| id.parse().map(KeyId)).transpose();
-        // To a caller without a role there, an instance appears not to exist.
-        let held = point.held(&who);
-        let has_role = |id: &InstanceId| {
-            held.all().any(|(_, scope)| {
-                scope == Scope::Cluster || state.instance_containing(scope) == Some(*id)
-            })
-        };
-        let own_instance = |named| {
-            let found = point.instance_of_name(call, Some(&named)).filter(has_role);
-            found.ok_or_else(|| AccessTarget::Instance(&named).missing(call))
-        };
-        let filter = RequestFilter {
-            state: wanted,
-            waits_for_caller: request.waits_for_caller,
-            requested_by: requester.map(|it| point.principal(call, &state, &it)).transpose()?,
-            instance: instance.map(own_instance).transpose()?,
-            key: key.map_err(|_| ApiError::field("key_id", "expected a UUID"))?,
-            newest_first: request.newest_first,
-            after,
-        };
-
-        let (mut approvals, mut bytes) = (Vec::new(), 0);
-        for record in listing::list(&state, &point.view, &who, point.now, filter) {
-            let mut approval = render::approval(&state, &point, &record, who.caller().principal());
-            approval.credential_problem =
-                render::credential_problem(&state, &point, &record, &who, &approval);
-            // A page of manifests would not fit into a response.
-            approval.statement.take_if(|_| record.manifest().is_some());
-
-            bytes += prost::Message::encoded_len(&approval);
-            approvals.push(approval);
-            if approvals.len() == limit || bytes >= LIST_PAGE_BYTES {
-                return Ok(v1::ListApprovalsAnswer {
-                    approvals,
-                    next_cursor: record.id.to_string(),
-                });
-            }
-        }
-        Ok(v1::ListApprovalsAnswer { approvals, next_cursor: String::new() })
-    }
-
     async fn get_approval(
         &self,
         call: &CallContext,

@@ -34,7 +34,7 @@ impl ApprovalsService {
         let state = State(&*snapshot);
         let held = point.held(&point.judge(call, Action::Status)?);
         let sight = Visibility::of(&held, Action::GetInstance, &state);
-        let of_instances = state.instances().into_iter().filter_map(|instance| {
+        let of_instances = sight.instances(&state).into_iter().filter_map(|instance| {
             let policy = instance.approvals.filter(|_| sight.has_whole(instance.id))?;
             Some(PolicyInForce::of(Scope::Instance(instance.id), policy))
         });
@@ -62,7 +62,7 @@ impl ApprovalsService {
             let key = Resource::of_scope(&state, Scope::Key(entry.key));
             held.permit(Action::GetInstance, key).is_ok()
         };
-        let instances = state.instances().into_iter().filter(|it| sight.has_instance(it.id));
+        let instances = sight.instances(&state).into_iter();
         let entries = instances.flat_map(|instance| own_policies(&state, instance, &after));
         let page: Vec<_> = entries.filter(is_visible).take(limit).collect();
         let last = page.last().filter(|_| page.len() == limit);

@@ -250,9 +250,8 @@ impl InstancesService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let held = point.held(&point.authenticate(call)?);
-        let mut found = state.instances();
         let sight = Visibility::of(&held, Action::GetInstance, &state);
-        found.retain(|instance| sight.has_instance(instance.id));
+        let mut found = sight.instances(&state);
         found.sort_by(|a, b| a.name.cmp(&b.name));
         let (found, next_cursor) = page.select(found, |instance| instance.id.0);
         let shown = |record: &InstanceRecord| match sight.has_whole(record.id) {
@@ -283,7 +282,7 @@ impl InstancesService {
                 &state,
                 &sight,
             )?)),
-            false => state.instances(),
+            false => sight.instances(&state),
         };
         found.retain(|instance| sight.has_instance(instance.id));
         found.sort_by(|a, b| a.name.cmp(&b.name));

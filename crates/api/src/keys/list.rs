@@ -5,7 +5,9 @@ use super::scan::{KeyListFilter, Scan, by_alias, by_id, count};
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
+use conclave_core::instances::model::InstanceRecord;
 use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
@@ -96,17 +98,12 @@ impl KeysService {
         let held = point.held(&point.authenticate(call)?);
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let mut instants = Vec::new();
-        if held.scopes(Action::ListKeys).next().is_some() {
-            instants.extend(state.due_timers(u64::MAX, LIST_SCANNED));
-            instants.extend(state.due_rotations(u64::MAX, LIST_SCANNED));
-        }
+        let mut instants = next_instants(&state, &Visibility::of(&held, Action::ListKeys, &state));
         instants.sort_unstable();
         let mut seen = BTreeSet::new();
         let keys = instants.into_iter().take(LIST_SCANNED).filter_map(|(at_ms, id)| {
             let key = state.key(id)?;
-            let running = [timers::next(&key).map(|it| it.0), timers::rotation_due_ms(&key)];
-            (running.contains(&Some(at_ms)) && seen.insert(id)).then_some(())?;
+            (running_timers(&key).contains(&Some(at_ms)) && seen.insert(id)).then_some(())?;
             held.permit(Action::ListKeys, Resource::of_key(&key)).ok()?;
             timers::as_of(&key, point.now.at_ms)
         });
@@ -120,6 +117,31 @@ impl KeysService {
             log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
+}
+
+/// Returns when keys next change by themselves. The timers of all instances share one index, so a caller who sees only a few
+/// keys reads those instead.
+fn next_instants(state: &State<'_>, sight: &Visibility) -> Vec<(u64, KeyId)> {
+    let own = (!sight.has_all()).then(|| sight.instances(state));
+    let count = |instance: &InstanceRecord| state.counts(instance.id).keys.iter().sum::<u64>();
+    let Some(own) = own.filter(|own| own.iter().map(count).sum::<u64>() <= LIST_SCANNED as u64)
+    else {
+        return [
+            state.due_timers(u64::MAX, LIST_SCANNED),
+            state.due_rotations(u64::MAX, LIST_SCANNED),
+        ]
+        .concat();
+    };
+
+    let ids = own.iter().flat_map(|instance| state.keys_of(instance.id, None, LIST_SCANNED));
+    let of_key = |key: KeyRecord| {
+        running_timers(&key).into_iter().flatten().map(move |at_ms| (at_ms, key.id))
+    };
+    ids.filter_map(|id| state.key(id)).flat_map(of_key).collect()
+}
+
+fn running_timers(key: &KeyRecord) -> [Option<u64>; 2] {
+    [timers::next(key).map(|it| it.0), timers::rotation_due_ms(key)]
 }
 
 /// Returns the key states to list. The default is every state except `Destroyed`.

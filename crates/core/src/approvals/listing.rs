@@ -13,7 +13,6 @@ use crate::state::request_index::{Approvers, Group, RequestSummary};
 use crate::state::view::StateView;
 use crate::time::EntryTime;
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Unbounded};
 
 /// With roles in more instances, merging their requests costs more than filtering all.
 const MERGED_INSTANCES: usize = 8;
@@ -37,50 +36,58 @@ pub struct RequestFilter<'a> {
     pub after: Option<ApprovalId>,
 }
 
-/// Returns the requests that match `filter` and that the caller may see.
-pub fn list<'a>(
+/// Returns the requests that may match `filter`, without reading any. [`read_if_listed`] decides.
+pub fn candidates<'a>(
     state: &'a State<'a>,
     view: &'a StateView,
-    who: &'a Authenticated,
+    who: &Authenticated,
     now: EntryTime,
     filter: RequestFilter<'a>,
-) -> Box<dyn Iterator<Item = ApprovalRecord> + 'a> {
-    let mut reach = Reach::of(state, who, now);
-    let (index, after) = (view.requests(), filter.after.map_or(Unbounded, Excluded));
-
-    let ordered: Box<dyn Iterator<Item = _>> =
-        match filter.group().map(|it| vec![it]).or_else(|| reach.groups()) {
-            Some(groups) => {
-                let next = move |after| {
-                    let heads = groups
-                        .iter()
-                        .filter_map(|it| index.next_in(*it, after, filter.newest_first));
-                    if filter.newest_first { heads.max() } else { heads.min() }
-                };
-                let ids = std::iter::successors(next(filter.after), move |id| next(Some(*id)));
-                Box::new(ids.filter_map(|id| index.all.get_key_value(&id)))
-            }
-            None if filter.newest_first => Box::new(index.all.range((Unbounded, after)).rev()),
-            None => Box::new(index.all.range((after, Unbounded))),
+) -> impl Iterator<Item = ApprovalId> + use<'a> {
+    let (index, mut reach) = (view.requests(), Reach::of(state, who, now));
+    let groups = filter.group().map_or_else(|| reach.groups(), |group| vec![group]);
+    let of_group = |group| {
+        let ids = move |is_closed: &bool| {
+            index.ids(group, *is_closed, filter.after, filter.newest_first).peekable()
         };
+        filter.closed_or_not().iter().map(ids)
+    };
+    let mut sources: Vec<_> = groups.into_iter().flat_map(of_group).collect();
 
-    let candidates = ordered.filter(move |(_, request)| {
-        filter.may_match(request, now) && reach.may_include(request, filter.waits_for_caller)
+    let merged = std::iter::from_fn(move || {
+        let heads = sources.iter_mut().filter_map(|source| source.peek().copied());
+        let next = if filter.newest_first { heads.max() } else { heads.min() }?;
+        for source in &mut sources {
+            source.next_if_eq(&next);
+        }
+        Some(next)
     });
+    merged.filter(move |id| {
+        index.all.get(id).is_some_and(|request| {
+            filter.may_match(request, now) && reach.may_include(request, filter.waits_for_caller)
+        })
+    })
+}
 
-    let matches = move |request: &ApprovalRecord| {
+/// Returns a candidate if it matches `filter`, and the caller may see it.
+pub fn read_if_listed(
+    state: &State<'_>,
+    who: &Authenticated,
+    now: EntryTime,
+    filter: RequestFilter<'_>,
+    candidate: ApprovalId,
+) -> Option<ApprovalRecord> {
+    state.approval(candidate).filter(|request| {
         let has_state = |wanted| request.state_at(state, now.approvals_ms()).name() == wanted;
         filter.state.is_none_or(has_state)
             && is_visible_to(state, who, request, now.rights_ms())
             && (!filter.waits_for_caller || waits_for(state, who, request, now))
-    };
-    Box::new(candidates.filter_map(|(id, _)| state.approval(*id)).filter(matches))
+    })
 }
 
 /// Returns the requests after `after` that no log entry has closed, oldest first.
 pub fn unclosed(view: &StateView, after: Option<ApprovalId>) -> impl Iterator<Item = ApprovalId> {
-    let rest = view.requests().all.range((after.map_or(Unbounded, Excluded), Unbounded));
-    rest.filter(|(_, request)| !request.state.is_over()).map(|(id, _)| *id)
+    view.requests().ids(Group::All, false, after, false)
 }
 
 fn waits_for(
@@ -102,6 +109,16 @@ impl RequestFilter<'_> {
     fn group(&self) -> Option<Group> {
         let (key, instance) = (self.key.map(Group::Key), self.instance.map(Group::Instance));
         key.or(self.requested_by.map(Group::Requester)).or(instance)
+    }
+
+    /// Returns whether a log entry can have closed a matching request. One expires or becomes void without an entry.
+    fn closed_or_not(&self) -> &'static [bool] {
+        match self.state {
+            _ if self.waits_for_caller => &[false],
+            Some("open" | "granted") => &[false],
+            None | Some("expired" | "void") => &[false, true],
+            Some(_) => &[true],
+        }
     }
 
     fn may_match(&self, request: &RequestSummary, now: EntryTime) -> bool {
@@ -143,11 +160,13 @@ impl<'a> Reach<'a> {
         Self { state, caller, roles, approves: BTreeMap::new() }
     }
 
-    /// Returns the groups outside of which the caller sees nothing, if those are few.
-    fn groups(&self) -> Option<Vec<Group>> {
-        let instances = self.roles.keys().map(|place| place.map(Group::Instance));
-        let others = [Group::Requester(self.caller), Group::Anywhere].map(Some);
-        (self.roles.len() <= MERGED_INSTANCES).then(|| instances.chain(others).collect())?
+    /// Returns the groups outside of which the caller sees nothing.
+    fn groups(&self) -> Vec<Group> {
+        if self.roles.contains_key(&None) || self.roles.len() > MERGED_INSTANCES {
+            return vec![Group::All];
+        }
+        let instances = self.roles.keys().flatten().copied().map(Group::Instance);
+        instances.chain([Group::Requester(self.caller), Group::Anywhere]).collect()
     }
 
     fn may_include(&mut self, request: &RequestSummary, as_approver: bool) -> bool {

@@ -16,12 +16,14 @@ const PAGE: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RequestIndex {
     pub(crate) all: RedBlackTreeMapSync<ApprovalId, RequestSummary>,
-    groups: RedBlackTreeSetSync<(Group, ApprovalId)>,
+    /// The flag says whether a log entry has closed the request.
+    groups: RedBlackTreeSetSync<(Group, bool, ApprovalId)>,
 }
 
 /// Requests that can be found without looking at any others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Group {
+    All,
     Requester(PrincipalId),
     Instance(InstanceId),
     Key(KeyId),
@@ -74,34 +76,40 @@ impl RequestIndex {
     /// Takes over the change of a tombstone, which alone knows the instance of a purged key.
     pub(super) fn follow_tombstone(&mut self, state: &State<'_>, key: &[u8]) {
         let Ok(group) = Uuid::from_slice(key).map(KeyId).map(Group::Key) else { return };
-        let mut after = None;
-        while let Some(id) = self.next_in(group, after, false) {
+        let ids: Vec<_> = [false, true]
+            .into_iter()
+            .flat_map(|is_closed| self.ids(group, is_closed, None, false))
+            .collect();
+        for id in ids {
             self.follow(state, id.bytes());
-            after = Some(id);
         }
     }
 
-    /// Returns the request of `group` that follows `after`, or its first one.
-    pub(crate) fn next_in(
+    /// Returns the closed requests of `group` that follow `after`, or the others.
+    pub(crate) fn ids(
         &self,
         group: Group,
+        is_closed: bool,
         after: Option<ApprovalId>,
         newest_first: bool,
-    ) -> Option<ApprovalId> {
+    ) -> Box<dyn Iterator<Item = ApprovalId> + '_> {
         let [oldest, newest] =
-            [Uuid::nil(), Uuid::max()].map(|id| Included((group, ApprovalId(id))));
-        let after = after.map(|id| Excluded((group, id)));
+            [Uuid::nil(), Uuid::max()].map(|id| Included((group, is_closed, ApprovalId(id))));
+        let after = after.map(|id| Excluded((group, is_closed, id)));
 
-        let found = match newest_first {
-            true => self.groups.range((oldest, after.unwrap_or(newest))).next_back(),
-            false => self.groups.range((after.unwrap_or(oldest), newest)).next(),
-        };
-        found.map(|(_, id)| *id)
+        match newest_first {
+            true => {
+                Box::new(self.groups.range((oldest, after.unwrap_or(newest))).rev().map(|it| it.2))
+            }
+            false => Box::new(self.groups.range((after.unwrap_or(oldest), newest)).map(|it| it.2)),
+        }
     }
 
     fn set(&mut self, id: ApprovalId, summary: Option<RequestSummary>) {
-        for group in self.all.get(&id).into_iter().flat_map(RequestSummary::groups) {
-            self.groups.remove_mut(&(group, id));
+        if let Some(old) = self.all.get(&id) {
+            for group in old.groups() {
+                self.groups.remove_mut(&(group, old.state.is_over(), id));
+            }
         }
         let Some(summary) = summary else {
             self.all.remove_mut(&id);
@@ -109,7 +117,7 @@ impl RequestIndex {
         };
 
         for group in summary.groups() {
-            self.groups.insert_mut((group, id));
+            self.groups.insert_mut((group, summary.state.is_over(), id));
         }
         self.all.insert_mut(id, summary);
     }
@@ -139,7 +147,7 @@ impl RequestSummary {
     fn groups(&self) -> impl Iterator<Item = Group> {
         let anywhere = (self.approvers == Approvers::Anywhere).then_some(Group::Anywhere);
         let places = [self.instance.map(Group::Instance), self.key.map(Group::Key), anywhere];
-        places.into_iter().flatten().chain([Group::Requester(self.requested_by)])
+        places.into_iter().flatten().chain([Group::All, Group::Requester(self.requested_by)])
     }
 }
 

@@ -68,7 +68,7 @@ pub(super) fn api(
 /// Returns the console's paths for the loopback listener, where a browser needs no TLS certificate.
 pub(super) fn loopback_console(routes: Routes, console: Console) -> axum::Router {
     let router = router(routes, vec![Box::new(console)]);
-    let paths = ["/console", "/console/{*page}"].into_iter();
+    let paths = ["/console", "/console/", "/console/{*page}"].into_iter();
     paths.fold(axum::Router::new(), |it, path| it.route_service(path, router.clone()))
 }
 

@@ -31,33 +31,47 @@ impl Turns {
     /// Waits until the next step of `tenant` may run. The step ends where its task next waits.
     pub(crate) async fn take(self: &Arc<Self>, tenant: Tenant) {
         let (sender, turn) = oneshot::channel();
-        match &mut *self.0.lock() {
-            Some(waiting) => waiting.push(tenant, sender),
-            idle => {
-                *idle = Some(WaitingSteps {
-                    instances: FairQueue::new(usize::MAX),
-                    steps: BTreeMap::new(),
-                });
-                tokio::spawn(self.clone().hand_out());
-                return;
+        let was_idle = match &mut *self.0.lock() {
+            Some(waiting) => {
+                waiting.push(tenant, sender);
+                false
             }
-        }
-        // A sender is dropped only with its runtime.
-        let _ = turn.await;
-    }
+            idle => {
+                let instances = FairQueue::new(usize::MAX);
+                *idle = Some(WaitingSteps { instances, steps: BTreeMap::new() });
+                true
+            }
+        };
 
-    async fn hand_out(self: Arc<Self>) {
+        if was_idle {
+            tokio::spawn(Dispatcher(self.clone()).run());
+        } else {
+            // Without a dispatcher, the step goes ahead.
+            let _ = turn.await;
+        }
+    }
+}
+
+/// Hands out the turns until no step waits, or its runtime ends.
+struct Dispatcher(Arc<Turns>);
+
+impl Dispatcher {
+    async fn run(self) {
         loop {
             // The runtime comes back after it has run all ready tasks, and has looked for input.
             tokio::task::yield_now().await;
 
-            let mut waiting = self.0.lock();
-            let mut steps = std::iter::from_fn(|| waiting.as_mut()?.pop());
+            let mut steps = std::iter::from_fn(|| self.0.0.lock().as_mut()?.pop());
             if !steps.any(|step| step.send(()).is_ok()) {
-                *waiting = None;
                 return;
             }
         }
+    }
+}
+
+impl Drop for Dispatcher {
+    fn drop(&mut self) {
+        self.0.0.lock().take();
     }
 }
 

@@ -3,6 +3,7 @@
 use conclave_core::access::HeldRoles;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{InstanceId, RingId};
+use conclave_core::instances::model::InstanceRecord;
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
 use std::collections::BTreeSet;
@@ -58,6 +59,19 @@ impl Visibility {
             }
         }
         sight
+    }
+
+    /// Returns the instances of which at least a part is visible, ascending by ID.
+    pub fn instances(&self, state: &State<'_>) -> Vec<InstanceRecord> {
+        match self.everywhere {
+            true => state.instances(),
+            false => self.instances.iter().filter_map(|id| state.instance(*id)).collect(),
+        }
+    }
+
+    /// Returns whether every instance is visible.
+    pub fn has_all(&self) -> bool {
+        self.everywhere
     }
 
     /// Returns whether at least part of the instance is visible.

@@ -71,7 +71,8 @@ fn callers(cluster: &ScriptedCluster) -> impl Iterator<Item = Authenticated> {
 fn compare_lists(cluster: &ScriptedCluster, who: &Authenticated) -> usize {
     let (state, now) = (cluster.machine.state(), cluster.time());
     let list = |filter| -> Vec<_> {
-        listing::list(&state, &cluster.machine.view, who, now, filter).collect()
+        let ids = listing::candidates(&state, &cluster.machine.view, who, now, filter);
+        ids.filter_map(|id| listing::read_if_listed(&state, who, now, filter, id)).collect()
     };
     let mut visible = state.approvals(None, usize::MAX);
     visible.retain(|request| is_visible_to(&state, who, request, now.rights_ms()));

@@ -420,7 +420,8 @@ impl World {
                 )
             }
             Purge => {
-                admin.bind("KeyPurge", "admin").await.ok();
+                let other = admin.colleague("olga", "Administrator").await;
+                other.bind("KeyPurge", "admin").await.unwrap();
                 case(&destroyed("purge").await, &[], "The key is purged.", "!key cards")
             }
         }
@@ -490,14 +491,15 @@ impl World {
             );
         }
 
-        assert!(
-            confirmation.text().contains("has 1 more approval"),
-            "{name}: {}",
-            confirmation.text()
-        );
-        let approved =
-            self.mary.approve(v1::ApproveRequest { id: id.into(), ..Default::default() }).await;
-        assert_eq!(approved.unwrap().approval.unwrap().state, "executed", "{name}");
+        let count = between(confirmation.text(), "the request has ", " more approval").unwrap();
+        let mut states = Vec::new();
+        for approver in &[&self.mary, &self.max][..count.parse().unwrap()] {
+            let approved =
+                approver.approve(v1::ApproveRequest { id: id.into(), ..Default::default() });
+            states.push(approved.await.unwrap().approval.unwrap().state);
+        }
+        assert_eq!(states.pop().unwrap(), "executed", "{name}");
+        assert!(states.iter().all(|state| state == "open"), "{name}");
     }
 }
 

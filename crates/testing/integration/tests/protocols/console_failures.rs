@@ -118,7 +118,7 @@ async fn the_shares_of_a_lost_collector_do_not_count() {
     let node = Node::of(cluster, admin, &[]);
     node.admin.seal(Default::default()).await.unwrap();
     for share in &shares[..2] {
-        node.cluster.submit(1, share).await.unwrap();
+        node.cluster.submit(2, share).await.unwrap();
     }
     Browser::new(&node).get("/sign-in").await.has("<strong>2 of 3</strong>");
 

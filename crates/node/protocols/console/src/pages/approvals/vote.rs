@@ -2,13 +2,24 @@
 
 use crate::display::sentence;
 use crate::error::{ConsoleError, PageError, PageResult};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::Viewer;
+use askama::Template;
 use conclave_core::approvals::signing::{ApproverSignature, Assertion};
 use conclave_formats::names::qualified;
 use conclave_proto::{rpc, v1};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+
+/// A purge that drops the key's history takes the request with it.
+#[derive(Template)]
+#[template(path = "purged-request.html")]
+struct PurgedRequestPage<'a> {
+    frame: PageLayout,
+    /// The ID of the key.
+    id: &'a str,
+}
 
 pub(super) async fn read(visit: &ConsoleRequest, id: &str) -> Result<v1::Approval, ConsoleError> {
     let request = v1::GetApprovalRequest { id: id.to_owned() };
@@ -42,7 +53,12 @@ pub(in crate::pages) async fn approve(visit: &ConsoleRequest, id: &str) -> PageR
     }
 
     visit.change_at_once::<rpc::Approve>(request).await?;
-    Ok(after_vote(visit, id).await)
+    let request = v1::GetApprovalRequest { id: id.to_owned() };
+    if let Ok(None) = visit.find::<rpc::GetApproval>(request).await {
+        let frame = PageLayout::new(visit, &Viewer::of(visit).await?, "/approvals");
+        return Ok(ConsoleResponse::page(&PurgedRequestPage { frame, id: &asked.key_id }));
+    }
+    Ok(back_to(id))
 }
 
 /// A browser does not say which public key has signed, so each of the user's passkeys is tried.
@@ -79,20 +95,15 @@ pub(in crate::pages) async fn reject(visit: &ConsoleRequest, id: &str) -> PageRe
 
     let request = v1::DecideRequest { id: id.to_owned(), ..Default::default() };
     visit.change_at_once::<rpc::RejectApproval>(request).await?;
-    Ok(after_vote(visit, id).await)
+    Ok(back_to(id))
 }
 
 pub(in crate::pages) async fn withdraw(visit: &ConsoleRequest, id: &str) -> PageResult {
     let request = v1::DecideRequest { id: id.to_owned(), ..Default::default() };
     visit.change_at_once::<rpc::WithdrawApproval>(request).await?;
-    Ok(after_vote(visit, id).await)
+    Ok(back_to(id))
 }
 
-async fn after_vote(visit: &ConsoleRequest, id: &str) -> ConsoleResponse {
-    // A purge that drops the key's history takes the request with it.
-    let request = v1::GetApprovalRequest { id: id.to_owned() };
-    match visit.find::<rpc::GetApproval>(request).await {
-        Ok(None) => ConsoleResponse::go(&format!("{ROOT}/approvals")),
-        _ => ConsoleResponse::go(&format!("{ROOT}/approvals/{id}")),
-    }
+fn back_to(id: &str) -> ConsoleResponse {
+    ConsoleResponse::go(&format!("{ROOT}/approvals/{id}"))
 }
