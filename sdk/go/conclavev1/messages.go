@@ -10351,6 +10351,9 @@ type AuditRecord struct {
 	// `about` in human-readable form, with names instead of IDs. Omits the details that have their own field.
 	AboutText string `json:"aboutText,omitzero"`
 
+	// Name of the principal whose ID `about` has under "principal".
+	AboutPrincipal string `json:"aboutPrincipal,omitzero"`
+
 	// The caller's IP address, copied from `about["source"]`. Empty if there was no caller, or if the address was not recorded.
 	Source string `json:"source,omitzero"`
 

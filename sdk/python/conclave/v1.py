@@ -5737,6 +5737,8 @@ class AuditRecord:
     """Further details that the hash covers, with objects given by ID: \"role\", \"principal\", \"scope\", \"token\", \"instance\", \"source\", \"approved_by\" and others."""
     about_text: str = ""
     """`about` in human-readable form, with names instead of IDs. Omits the details that have their own field."""
+    about_principal: str = ""
+    """Name of the principal whose ID `about` has under \"principal\"."""
     source: str = ""
     """The caller's IP address, copied from `about[\"source\"]`. Empty if there was no caller, or if the address was not recorded."""
     approved_by: list[str] = dataclasses.field(default_factory=list)

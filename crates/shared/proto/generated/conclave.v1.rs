@@ -24029,6 +24029,9 @@ pub struct AuditRecord {
     /// `about` in human-readable form, with names instead of IDs. Omits the details that have their own field.
     #[prost(string, tag = "19")]
     pub about_text: ::prost::alloc::string::String,
+    /// Name of the principal whose ID `about` has under "principal".
+    #[prost(string, tag = "29")]
+    pub about_principal: ::prost::alloc::string::String,
     /// The caller's IP address, copied from `about\["source"\]`. Empty if there was no caller, or if the address was not recorded.
     #[prost(string, tag = "20")]
     pub source: ::prost::alloc::string::String,

@@ -855,6 +855,7 @@ impl ::core::fmt::Debug for AuditRecord {
             .field("chains", &self.r#chains)
             .field("about", &self.r#about)
             .field("about_text", &self.r#about_text)
+            .field("about_principal", &self.r#about_principal)
             .field("source", &self.r#source)
             .field("approved_by", &self.r#approved_by)
             .field("key_aliases", &self.r#key_aliases)

@@ -65,3 +65,23 @@ async fn each_item_counts_once_against_the_limits_of_its_caller() {
         assert_eq!(outcomes(&admin, &["orders"; 22]).await, expected);
     }
 }
+
+#[tokio::test]
+async fn a_long_list_leaves_a_debt_in_the_quota() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    for number in 0..130 {
+        admin.key(&format!("key-{number}")).await;
+    }
+    let quota = v1::SetQuotaRequest {
+        instance: "default".to_owned(),
+        calls_per_second: Some(3),
+        ..Default::default()
+    };
+    admin.set_quota(quota).await.unwrap();
+
+    let search = v1::ListKeysRequest { text: "nowhere".to_owned(), ..Default::default() };
+    admin.list_keys(search).await.unwrap();
+    assert_eq!(outcomes(&admin, &["key-0"]).await, ["RATE_LIMITED"]);
+    cluster.clock.advance_ms(1_000);
+    assert_ne!(outcomes(&admin, &["key-0"]).await, ["RATE_LIMITED"]);
+}

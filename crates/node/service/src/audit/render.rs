@@ -121,6 +121,8 @@ fn record(
         principal_id: principal.map(|id| id.to_string()).unwrap_or_default(),
         chains: record.journals.iter().flatten().map(chain_end).collect(),
         about_text: facts_text(state, view, &facts, has_key_name),
+        about_principal: (facts.0.get("principal").and_then(|id| id.parse().ok()))
+            .map_or_else(String::new, |id| name_of(view, PrincipalId(id))),
         source: fact(AuditFacts::SOURCE),
         access_key_id: access_key_id(view, &credential).unwrap_or_default(),
         credential,

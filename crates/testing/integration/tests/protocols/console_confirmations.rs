@@ -481,7 +481,14 @@ impl World {
 
         let description =
             |page: &Reply| between(page.text(), "id=\"description\">", "</p>").unwrap();
-        assert_eq!(description(confirmation), description(&page), "{name}");
+        let asked = description(&page);
+        let (command, accepted) =
+            asked.split_once(" The requester has accepted this: ").unwrap_or((&asked, ""));
+        assert_eq!(description(confirmation), command, "{name}");
+        assert!(
+            between(confirmation.text(), "<main", "</main>").unwrap().contains(accepted),
+            "{name}"
+        );
         for page in [confirmation, &page] {
             let effects = between(page.text(), "id=\"effects\">", "</ul>").unwrap_or_default();
             assert!(

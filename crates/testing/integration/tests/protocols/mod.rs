@@ -20,6 +20,7 @@ mod console_key_facts;
 mod console_lists;
 mod console_roles;
 mod console_work_lists;
+mod fairness;
 pub mod fixture;
 mod in_process_client;
 mod key_protect;

@@ -57,7 +57,8 @@ struct AuditRow {
     /// The URL of the key's page or of its erasure, if the user can open it.
     key_url: Option<String>,
     /// The key's display name: `instance/alias`, or its id if it has no alias.
-    key_name: String,
+    /// The name of the key, or else of the principal that the action was about.
+    object: String,
     approved_by: String,
     source: String,
     /// The access key ID, or else the credential's ID.
@@ -285,12 +286,15 @@ fn row(record: &v1::AuditRecord, key_url: Option<String>) -> AuditRow {
     let waits = record.reason == Reason::ApprovalRequired.as_str();
     let either =
         |first: &String, second: &String| if first.is_empty() { second } else { first }.clone();
+    // A principal that waits for approval has no record yet.
+    let new_name = record.about.get("name").filter(|_| !record.about_principal.is_empty());
+    let principal = new_name.unwrap_or(&record.about_principal);
     AuditRow {
         at: time(record.at.as_ref()),
         who: record.principal.clone(),
         what: words(&record.action),
         key_url,
-        key_name: key_name(record),
+        object: either(&key_name(record), principal),
         approved_by: record.approved_by.join(", "),
         source: record.source.clone(),
         credential: either(&record.access_key_id, &record.credential),
