@@ -14,13 +14,13 @@ from collections.abc import Callable
 from functools import cache, partial
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/python"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/python"))
 
 from harness.cluster import development_cluster
 from table import CALLS, PAGES, UNTIMED
 from world import RefusedError, World
 
+ROOT = Path(__file__).resolve().parents[2]
 GROWTH = 10
 # A principal can have ten subscriptions.
 ROUNDS = 7
@@ -31,7 +31,9 @@ Call = Callable[[str], object]
 
 
 def rpcs_without_row() -> set[str]:
-    defined = {name for file in ROOT.glob("proto/conclave/v1/*.proto") for name in re.findall(r"rpc (\w+)\(", file.read_text())}
+    defined = {
+        name for file in ROOT.glob("proto/conclave/v1/*.proto") for name in re.findall(r"rpc (\w+)\(", file.read_text())
+    }
     return defined - {rpc.partition("/")[2] for rpc in CALLS} - {name for names in UNTIMED.values() for name in names}
 
 

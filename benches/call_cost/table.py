@@ -14,7 +14,6 @@ SCOPE = f"instance:{TEAM}"
 PAGE = {"limit": 5}
 
 
-
 def random(count: int) -> str:
     return b64encode(os.urandom(count)).decode()
 
