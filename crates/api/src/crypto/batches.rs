@@ -39,14 +39,13 @@ impl CryptoService {
         charge_items(&request, items.len());
         let batch = self.begin_batch(&request, items.len()).await;
 
-        let mut runs = Vec::with_capacity(items.len());
-        for item in items {
+        let run = |item| {
             let draft = AuditDraft::new(operation, size(&item));
-            runs.push(self.one_of(&request, batch.as_ref(), draft, async move |call, draft| {
+            self.one_of(&request, batch.as_ref(), draft, async move |call, draft| {
                 work(self, call, item, draft).await
-            }));
-        }
-        let results = served(in_turns(batch.as_ref(), operation, runs).await)?;
+            })
+        };
+        let results = served(in_turns(batch.as_ref(), operation, items, run).await)?;
         Ok(results.into_iter().map(|result| result.map_err(|error| refusal(&error))).collect())
     }
 
@@ -100,24 +99,26 @@ impl CryptoService {
 }
 
 /// Runs the items of a batch, a few in each turn. They wait for the audit log together.
-pub(super) async fn in_turns<F: Future>(
+pub(super) async fn in_turns<I, F: Future>(
     batch: Option<&Arc<BatchItems>>,
     operation: Operation,
-    items: impl IntoIterator<Item = F>,
+    items: Vec<I>,
+    run: impl Fn(I) -> F + Copy,
 ) -> Vec<F::Output> {
-    let Some(batch) = batch else { return join_all(items).await };
+    let Some(batch) = batch else { return join_all(items.into_iter().map(run)).await };
     let count = match operation {
         Operation::Sign | Operation::Verify => SIGNATURES_PER_TURN,
         _ => ITEMS_PER_TURN,
     };
 
-    let mut items = items.into_iter().peekable();
+    let mut items = items.into_iter();
     let mut steps = Vec::new();
-    while items.peek().is_some() {
-        let step = join_all(items.by_ref().take(count));
-        steps.push(async {
+    while items.len() > 0 {
+        let step: Vec<_> = items.by_ref().take(count).collect();
+        // The future of an item is far larger than the item, so it is made only when its turn has come.
+        steps.push(async move {
             batch.turn().await;
-            step.await
+            join_all(step.into_iter().map(run)).await
         });
     }
     join_all(steps).await.into_iter().flatten().collect()

@@ -55,13 +55,13 @@ impl CryptoService {
         }
         let batch = self.begin_batch(&request, items.len()).await;
         let (request, shared) = (&request, &shared);
-        let runs = items.into_iter().map(|item| {
+        let run = |item: TransitItem| {
             let draft = AuditDraft::new(operation(shared.operation()), item.data.len());
             self.one_of(request, batch.as_ref(), draft, async move |call, draft| {
                 self.transit_item(call, shared, item, draft).await
             })
-        });
-        let results = in_turns(batch.as_ref(), operation(shared.operation()), runs).await;
+        };
+        let results = in_turns(batch.as_ref(), operation(shared.operation()), items, run).await;
         let results = served(results)?.into_iter().map(|item| v1::TransitResult {
             result: Some(item.map_or_else(|error| Refused(refusal(&error)), Done)),
         });

@@ -2,7 +2,7 @@
 
 use crate::tenants::{NoisyTenant, Tenant};
 use conclave_bench::target_cluster::TargetCluster;
-use conclave_bench::workloads::refused;
+use conclave_bench::workloads::{CONNECTIONS, refused};
 use conclave_client::Error;
 use conclave_proto::v1::{
     self, approvals_client, audit_client, crypto_client, keys_client, watch_client,
@@ -85,6 +85,11 @@ impl<'a> NoisyCalls<'a> {
         let calls =
             Self { noise, owned, tenants: try_join_all(tenants).await?, served: Cell::new(0) };
 
+        // A node gives little memory to a connection that has not yet authenticated a call.
+        for tenant in &calls.tenants {
+            try_join_all((0..CONNECTIONS).map(|slot| tenant.encrypt(slot, 64))).await?;
+        }
+
         let begun = Instant::now();
         tokio::select! {
             failed = try_join_all((0..noise.concurrent_calls()).map(|slot| calls.repeat(slot))) => drop(failed?),
@@ -97,7 +102,9 @@ impl<'a> NoisyCalls<'a> {
         loop {
             match self.call(&self.tenants[slot / CALLS_PER_TENANT], slot).await {
                 Ok(()) => self.served.update(|served| served + 1),
-                Err(status) if status.code() == Code::ResourceExhausted => {
+                Err(status)
+                    if matches!(status.code(), Code::ResourceExhausted | Code::Unavailable) =>
+                {
                     tokio::time::sleep(Duration::from_millis(500)).await;
                 }
                 Err(status) => return Err(refused(status)),

@@ -38,7 +38,7 @@ use crate::target_cluster::TargetCluster;
 pub(crate) const PAYLOAD: [u8; 64] = [0x61; 64];
 
 /// Number of connections per node. The server assigns each connection to one of its threads.
-pub(crate) const CONNECTIONS: usize = 4;
+pub const CONNECTIONS: usize = 4;
 
 /// Number of concurrent CreateKey requests while loading keys.
 const CONCURRENT_CREATES: usize = 128;
