@@ -196,6 +196,7 @@ WALKS = [
             "--ttl": ("policies.0.ttl_s", "3d", "2d"),
             "--role": ("policies.0.role", "Writer"),
             "--signed": ("policies.0.signed", ""),
+            "--passkeys": ("policies.0.passkeys", ""),
             "--groups": ("policies.0.groups", "approvers"),
         },
         first="--operations DeleteKey --approvers 2",
