@@ -1,6 +1,8 @@
 // Prints how long pages take with 100 open requests and with 10,000: CONCLAVE=… CONCLAVE_DEV=… node tests/console/open-requests.mjs
 import assert from "node:assert/strict";
-import { call, cli, here, person, signIn, start, stop, visitor } from "./world.mjs";
+import { readFileSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
+import { call, cli, here, nodes, person, signIn, start, stop, visitor } from "./world.mjs";
 
 const [LOADS, REQUESTERS] = [41, 100];
 
@@ -20,12 +22,27 @@ async function askUntil(count) {
     }
 }
 
+/** Returns the CPU time of all nodes, in hundredths of a second. */
+const cpuTicks = () => nodes
+    .flatMap(({ pid }) => readFileSync(`/proc/${pid}/stat`, "utf8").split(" ").slice(13, 15))
+    .reduce((sum, ticks) => sum + Number(ticks), 0);
+
+/** New requests cause work in the background, which shares the cores with the pages. */
+async function untilIdle() {
+    for (;;) {
+        const before = cpuTicks();
+        await pause(2_000);
+        if (cpuTicks() - before < 20) return;
+    }
+}
+
 await start();
 const page = await visitor();
 await signIn(page, approver);
 
 /** Returns the median time of each page's response, in milliseconds. */
 async function measure() {
+    await untilIdle();
     await page.goto(`${here}/console/approvals`);
     const request = await page.locator("#live a").first().getAttribute("href");
     const paths = {

@@ -12,7 +12,7 @@ cli("key", "disable", "newsletter", "--yes");
 for (let count = 0; count < 9; count += 1) use("orders");
 cli("key", "rotate", "orders");
 const rita = person("rita", [["Manager", "instance:default"], ["Auditor", "cluster"]]);
-cli("policy", "set", "instance:default", "--preset", "dual-delete", "--yes");
+cli("policy", "set", "instance:default", "--preset", "dual-delete", "--existing-keys", "--yes");
 cli("key", "create", "old-backups");
 asks("key", "delete", "old-backups", "--yes");
 
