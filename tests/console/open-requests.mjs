@@ -40,7 +40,7 @@ await start();
 const page = await visitor();
 await signIn(page, approver);
 
-/** Returns the median time of each page's response, in milliseconds. */
+/** Returns the median time of each page, as a multiple of that of a page without requests. The machine's speed varies. */
 async function measure() {
     await untilIdle();
     await page.goto(`${here}/console/approvals`);
@@ -50,21 +50,23 @@ async function measure() {
         "for you": "/console/approvals",
         open: "/console/approvals?state=open",
         rejected: "/console/approvals?state=rejected",
+        void: "/console/approvals?state=void",
         "no match": "/console/approvals?state=any&requester=approver",
         request,
         key: `/console/keys/${cli("key", "show", "key-0-0").key.id}`,
     };
     return page.evaluate(async ([paths, loads]) => {
+        const time = async (path) => {
+            const [began, response] = [performance.now(), await fetch(path)];
+            if (!response.ok) throw new Error(`${path}: status ${response.status}`);
+            await response.text();
+            return performance.now() - began;
+        };
         const medians = {};
         for (const [name, path] of Object.entries(paths)) {
-            const times = [];
-            while (times.length < loads) {
-                const [began, response] = [performance.now(), await fetch(path)];
-                if (!response.ok) throw new Error(`${path}: status ${response.status}`);
-                await response.text();
-                times.push(performance.now() - began);
-            }
-            medians[name] = times.sort((a, b) => a - b)[Math.floor(loads / 2)];
+            const costs = [];
+            while (costs.length < loads) costs.push((await time(path)) / (await time("/console/passkeys")));
+            medians[name] = costs.sort((a, b) => a - b)[Math.floor(loads / 2)];
         }
         return medians;
     }, [paths, LOADS]);
@@ -74,6 +76,6 @@ await askUntil(100);
 const few = await measure();
 await askUntil(10_000);
 const many = await measure();
-console.log("ms with 100\twith 10,000\tratio");
+console.log("with 100\twith 10,000\tratio");
 for (const name of Object.keys(few)) console.log([few[name], many[name], many[name] / few[name]].map((it) => it.toFixed(1)).join("\t"), name);
 await stop();

@@ -1,5 +1,5 @@
 // Makes the pictures of docs/guide/console.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
-import { asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
+import { asks, cli, here, person, picture, press, signIn, start, stop, until, use, visitor } from "./world.mjs";
 
 const WIDTH = 1366;
 
@@ -28,10 +28,13 @@ await start();
 const page = await visitor({ viewport: { width: WIDTH, height: 640 }, deviceScaleFactor: 1 });
 await signIn(page, rita);
 await show("overview");
-const open = () => page.goto(`${here}/console/keys?search=orders`).then(() => press(page, "orders"));
 // Nodes report uses every few seconds.
-for (await open(); !(await page.getByRole("cell", { name: "Encrypt" }).count()); await open()) await page.waitForTimeout(500);
-await press(page, "Disable…");
-await page.getByLabel("Type default/orders to confirm").waitFor();
+await until(async () => {
+    await page.goto(`${here}/console/keys?search=orders`);
+    await press(page, "orders");
+    await press(page, "Disable…");
+    await page.getByLabel("Type default/orders to confirm").waitFor();
+    return page.getByRole("cell", { name: "admin" }).count();
+});
 await show("disable");
 await stop();
