@@ -137,7 +137,7 @@ def call(client, method, request):
     for field, value in request.items():
         hint = hints[snake_case(field)]
         required = typing.get_args(hint)[0] if type(None) in typing.get_args(hint) else hint
-        arguments[snake_case(field)] = _codec._decode(required, value)
+        arguments[snake_case(field)] = _codec._decoder(required)(value)
     return _codec.encode(function(**arguments))
 
 
