@@ -17,10 +17,11 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/python"))
 
-import conclave
 import hvac  # type: ignore[import-untyped]
 import requests
 from harness.cluster import development_cluster
+
+import conclave
 
 ROUNDS = 15
 KEYS = 1_000
@@ -70,7 +71,8 @@ def measure(variables: dict[str, str]) -> None:
         transit.encrypt_data("orders", batch_input=[{"plaintext": base64.b64encode(item).decode()} for item in ITEMS])
 
     def page_of_requests() -> None:
-        assert len(session.post(f"{url}/conclave.v1.Keys/ListKeys", json={"limit": 1_000}, verify=ca).json()["keys"]) > 1
+        page = session.post(f"{url}/conclave.v1.Keys/ListKeys", json={"limit": KEYS}, verify=ca).json()
+        assert len(page["keys"]) == KEYS
 
     compare("a batch of 1,000 items of 64 bytes", batch, batch_of_hvac)
     compare("a page of 1,000 keys", partial(client.keys.list_keys, limit=1_000), page_of_requests)
