@@ -114,9 +114,11 @@ def _decoder(hint: Any) -> Converter:
         return binascii.a2b_base64
     if hint is datetime.datetime:
         return datetime.datetime.fromisoformat
-    if issubclass(hint, OpenEnum):
-        return functools.lru_cache(hint)
-    return functools.partial(decode, hint) if dataclasses.is_dataclass(hint) else typing.cast(Converter, hint)
+
+    kind: type = hint
+    if issubclass(kind, OpenEnum):
+        return functools.lru_cache(kind)
+    return functools.partial(decode, kind) if dataclasses.is_dataclass(kind) else kind
 
 
 @functools.cache
