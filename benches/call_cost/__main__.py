@@ -22,7 +22,6 @@ from world import RefusedError, World
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWTH = 10
-# A principal can have ten subscriptions.
 ROUNDS = 7
 MOST_GROWTH = 1.5
 

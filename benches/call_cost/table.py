@@ -126,10 +126,6 @@ def certificate_name(w: World) -> Message:
     return principal(w) | {"certSan": f"conclave://dev/principal/{w.name()}"}
 
 
-def subscription(w: World) -> Message:
-    return {"name": w.name(), "email": "ops@example.org", "events": ["key.material_erased"]}
-
-
 def manifest(w: World) -> Message:
     return {"manifest": {"instance": TEAM, "keys": [{"name": f"{TEAM}/{w.name()}"}]}}
 
@@ -188,7 +184,7 @@ CALLS = (
         AddToGroup=lambda w: principal(w) | {"group": "staff"},
         RemoveFromGroup=lambda w: after(w, "Access/AddToGroup", principal(w) | {"group": "staff"}),
         SetHomeRing=lambda w: principal(w) | ring(w),
-        GetHomeRing=EMPTY,
+        GetHomeRing=constant(principal="colleague"),
         AddCredential=certificate_name,
         RevokeCredential=lambda w: {"id": after(w, "Access/AddCredential", certificate_name(w))["certSan"]},
         AddIssuer=issuer,
@@ -281,12 +277,7 @@ CALLS = (
         EncryptWithObject=lambda w: kmip_object(w) | {"mode": "CIPHER_MODE_CBC", "data": DATA, "iv": DATA},
         DecryptWithObject=lambda w: kmip_object(w) | {"mode": "CIPHER_MODE_CBC", "data": DATA, "iv": DATA},
     )
-    | rows(
-        "Events",
-        AddSubscription=subscription,
-        ListSubscriptions=constant(**PAGE),
-        RemoveSubscription=lambda w: {"name": after(w, "Events/AddSubscription", subscription(w))["name"]},
-    )
+    | rows("Events", ListSubscriptions=constant(**PAGE))
     | rows(
         "Instances",
         CreateInstance=lambda w: {"name": w.name()},
@@ -382,8 +373,9 @@ UNTIMED = {
         "AddMember", "ChangeMember", "RecordDestroyedDisk", "AcceptTime", "ConfirmRestore", "ApplyLedger", "ClearClaim",
         "AcknowledgeDeletions", "ScheduleBackups", "PreviewBackupSchedule", "FindMembers",
     ],
-    "its cost is that of RSA or of a delivery": [
-        "CreateImportParams", "GetImportParams", "DecryptAsymmetric", "TestSubscription",
+    "it needs a mail server": ["AddSubscription", "RemoveSubscription", "TestSubscription"],
+    "its cost is that of RSA": [
+        "CreateImportParams", "GetImportParams", "DecryptAsymmetric",
     ],
     "only the benchmark calls it": ["Echo", "Count"],
     "watch_cost.py measures it": ["WatchKeys"],
