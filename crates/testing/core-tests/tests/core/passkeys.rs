@@ -3,6 +3,7 @@
 use crate::core::approvals::{company, home_scope, record, set_policy, signed, waits};
 use crate::core::script::*;
 use crate::core::security_keys::register;
+use crate::core::test_log::TestLog;
 use conclave_core::access::credentials::Credential;
 use conclave_core::approvals::evidence::facts::{ApprovalEvidence, passkey_signers};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
@@ -155,6 +156,17 @@ fn the_rule_is_stored_recorded_and_weaker_than_signing_with_keys() {
     assert!(signed.includes(&allowing, BASELINE) && !allowing.includes(&signed, BASELINE));
     assert_eq!(allowing.with(&signed, BASELINE).signing, SigningRule::AnyKey);
     assert_eq!(policy_fact::parse(&policy_fact::format(Some(&allowing))), Some(Some(allowing)));
+}
+
+/// Returns a log in which a vote is refused for its passkey.
+pub fn log() -> TestLog {
+    let (mut script, passkey) = (guarded(&[]), Passkey::new(3));
+    script.admin().send(enroll("admin", passkey)).unwrap();
+    script.admin().send(require(Scope::Cluster, SigningRule::AnyKey)).unwrap();
+    let id = waits(script.by("mary").delete("orders"));
+
+    let approval = signed(id, signature(&script, passkey, id));
+    TestLog::scripted("passkeys", script, vec![approval])
 }
 
 /// Returns `company` with these policies and the key `orders`. Each Manager has a passkey and a security key.

@@ -297,7 +297,7 @@ fn both_record_stores_agree_on_every_outcome() {
     let revocation = update_object("disk", ObjectChange::Revoke(Default::default(), String::new()));
     let revoked = vec![Command::CreateKey(create_object("disk", Default::default())), revocation];
     logs.push(TestLog::scripted("revoked object", ScriptedCluster::unsealed(), revoked));
-    logs.push(super::security_keys::log());
+    logs.extend([super::security_keys::log(), super::passkeys::log()]);
     for log in logs.iter().chain(&*EVERY_COMMAND) {
         assert_stores_agree(log, usize::MAX, &mut seen);
     }
