@@ -236,20 +236,25 @@ impl AccessService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         // A team sees all who have access to its instance, which includes the holders of cluster-wide roles.
-        let is_in_reach = |Grant { role, scope, .. }: &Grant| match (&reach, scope) {
-            (Reach::Cluster, _) => true,
-            (_, Scope::Cluster) => *role != Role::Operator,
+        let is_in_reach = |Grant { role, scope, .. }: &Grant| match scope {
+            Scope::Cluster => *role != Role::Operator,
             _ => reach.includes(state.instance_containing(*scope)),
         };
 
-        let listed = point.view.bindings().filter(|binding| {
-            let Some(owner) = &owner else { return is_in_reach(&binding.grant) };
-            let is_own = match &binding.grant.subject {
-                Subject::Principal(id) => *id == owner.caller().principal(),
-                Subject::Group(name) => owner.groups().contains(name),
-            };
-            is_own && binding.is_current(point.now.rights_ms())
-        });
+        let listed: Vec<_> = match (&owner, &reach) {
+            (Some(owner), _) => {
+                let groups = owner.groups().iter().cloned().map(Subject::Group);
+                let subjects =
+                    [Subject::Principal(owner.caller().principal())].into_iter().chain(groups);
+                let own = subjects.flat_map(|subject| point.view.bindings_of(&subject));
+                own.filter(|binding| binding.is_current(point.now.rights_ms())).collect()
+            }
+            (None, Reach::Cluster) => point.view.bindings().collect(),
+            (None, Reach::Instances(own)) => {
+                let near = point.view.bindings_near(own.iter().copied());
+                near.filter(|binding| is_in_reach(&binding.grant)).collect()
+            }
+        };
         let (bindings, next_cursor) = page.select(listed, |binding| binding.id);
         let caller = owner.map(|owner| v1::CallerMembership {
             groups: owner.groups().iter().cloned().collect(),
@@ -277,7 +282,7 @@ impl AccessService {
         let (state, on) = (State(&*snapshot), AccessTarget::Key(&key));
         let held = point.held(&point.authorize_on(call, Action::ListAccess, &state, on)?);
         let place = point.place(call, &state, on).ok_or_else(|| on.missing(call))?;
-        let listed = point.view.bindings().filter(|binding| {
+        let listed = point.view.bindings_near(place.instance()).filter(|binding| {
             let scope = binding.grant.scope;
             place.is_in(scope)
                 && held.permit(Action::ListAccess, Resource::of_scope(&state, scope)).is_ok()

@@ -19,6 +19,7 @@ use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{Mutation, PrepareCommand, unexpected_effect};
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate::{self, PrincipalSelector};
+use std::borrow::Cow;
 
 impl AccessService {
     pub(super) async fn create_principal(
@@ -166,9 +167,8 @@ impl AccessService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         // Fetch one extra record to detect whether there is another page.
-        let listed =
-            point.view.principals().filter(|it| Some(it.id) > after && reach.includes(it.instance));
-        let mut records: Vec<_> = listed.take(limit + 1).cloned().collect();
+        let listed = reach.principals(&state, &point.view).filter(|it| Some(it.id) > after);
+        let mut records: Vec<_> = listed.take(limit + 1).map(Cow::into_owned).collect();
         let more = records.len() > limit;
         records.truncate(limit);
         let next = records.last().filter(|_| more).map(|last| last.id.to_string());

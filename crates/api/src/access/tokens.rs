@@ -28,6 +28,7 @@ use conclave_service::limits::{
 };
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::principals::Reach;
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector::RingSelector;
 use conclave_service::request::validate;
@@ -369,9 +370,13 @@ impl AccessService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let of = of.map(|named| listed_principal(call, &point, &state, &named)).transpose()?;
-        let wanted: Vec<_> = match of {
-            Some(of) => point.view.tokens_of(of).collect(),
-            None => point.view.tokens().collect(),
+        let wanted: Vec<_> = match (of, &reach) {
+            (Some(of), _) => point.view.tokens_of(of).collect(),
+            (None, Reach::Cluster) => point.view.tokens().collect(),
+            (None, teams) => {
+                let services = teams.principals(&state, &point.view);
+                services.flat_map(|it| point.view.tokens_of(it.id)).collect()
+            }
         };
         let wanted = wanted.into_iter().filter(|token| {
             reach.includes(point.view.principal(token.principal).and_then(|it| it.instance))

@@ -12,7 +12,7 @@ use conclave_service::access;
 use conclave_service::approvals::render;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
-use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::{selector, validate};
 
 impl ApprovalsService {
@@ -29,7 +29,7 @@ impl ApprovalsService {
         let (state, on) = (State(&*snapshot), AccessTarget::Scope(&selector));
         point.authorize_on(call, Action::ListAccess, &state, on)?;
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
-        let mut all = unaccepted(&state, scope, point.now.rights_ms())?;
+        let mut all = unaccepted(&state, &point, scope)?;
         all.retain(|it| position(it) > after);
         // Entitlements with the same sort key are accepted together, so never split them across pages.
         let last = all.get(limit - 1).map(position).filter(|_| all.len() > limit);
@@ -58,7 +58,7 @@ impl ApprovalsService {
                 .iter()
                 .map(|it| point.principal(call, state, it))
                 .collect::<Result<Vec<_>, _>>()?;
-            let mut entitlements = unaccepted(state, scope, self.ctx.local().now.rights_ms())?;
+            let mut entitlements = unaccepted(state, &self.ctx.local(), scope)?;
             let is_named = |it: &Entitlement| {
                 request.indexes.is_empty() || request.indexes.contains(&it.index)
             };
@@ -74,10 +74,17 @@ impl ApprovalsService {
     }
 }
 
-fn unaccepted(state: &State<'_>, scope: Scope, now_ms: u64) -> Result<Vec<Entitlement>, ApiError> {
+fn unaccepted(
+    state: &State<'_>,
+    point: &ViewAndTime,
+    scope: Scope,
+) -> Result<Vec<Entitlement>, ApiError> {
     match scope {
         Scope::Instance(_) | Scope::Key(_) => {
-            Ok(ApproverRoster::read(state, now_ms).unaccepted(scope))
+            let (own, now_ms) = (state.instance_containing(scope), point.now.rights_ms());
+            let roster =
+                ApproverRoster::near(state, &point.view, &own.into_iter().collect(), now_ms);
+            Ok(roster.unaccepted(scope))
         }
         Scope::Cluster | Scope::Ring(..) => Err(ApiError::field(
             "scope",

@@ -165,7 +165,7 @@ impl ApprovalsService {
         let on = Resource::of_scope(&state, command.scope());
 
         point.held(who).permit(command.action.action(), on).is_ok()
-            && command.has_approvers(&state, point.now.rights_ms())
+            && command.has_approvers(&state, &point.view, point.now.rights_ms())
     }
 
     /// Returns the request that an earlier attempt of this call opened, with its log index.

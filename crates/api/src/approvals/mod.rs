@@ -83,9 +83,10 @@ impl ApprovalsService {
         };
 
         let snapshot = self.ctx.replica().state();
-        let (state, now) = (State(&*snapshot), self.ctx.local().now);
+        let (state, point) = (State(&*snapshot), self.ctx.local());
         let record = state.approval(validate::approval_id(&request.id)?);
-        let Some(others) = record.and_then(|record| render::who_can_approve(&state, now, &record))
+        let Some(others) =
+            record.and_then(|record| render::who_can_approve(&state, &point, &record))
         else {
             return Err(error);
         };

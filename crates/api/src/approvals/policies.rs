@@ -259,7 +259,9 @@ fn listed(
     state: &State<'_>,
     needs: impl Iterator<Item = PolicyInForce>,
 ) -> Vec<v1::ApprovalPolicy> {
-    let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, point.now.rights_ms()));
+    let needs: Vec<_> = needs.collect();
+    let instances = needs.iter().filter_map(|need| state.instance_containing(need.place)).collect();
+    let roster = ApproverRoster::near(state, &point.view, &instances, point.now.rights_ms());
     // As in the unsatisfiable-policy alarm, count the approvers of a key's policy at instance scope.
     let widened = |need: &PolicyInForce| {
         let instance = Resource::of_scope(state, need.place).instance();
@@ -271,5 +273,5 @@ fn listed(
         missing_approvers: roster.shortfall(&widened(&need)) as u32,
         ..conclave_service::approvals::render::policy(state, &point.view, need.place, &need.policy)
     };
-    needs.map(shown).collect()
+    needs.into_iter().map(shown).collect()
 }

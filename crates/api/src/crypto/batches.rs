@@ -68,6 +68,8 @@ impl CryptoService {
         mut draft: AuditDraft,
         use_it: impl AsyncFnOnce(&CallContext, &mut AuditDraft) -> Result<Unaudited<T>, ApiError>,
     ) -> Result<T, ApiError> {
+        batch.map_or(Ok(()), |batch| batch.goes_on())?;
+
         let call = |()| batch.map_or_else(|| self.ctx.call(request), BatchItems::item);
         let outcome = match draft.requested(request).and_then(call) {
             Ok(call) => {
@@ -76,6 +78,9 @@ impl CryptoService {
             }
             Err(error) => Err(error),
         };
+        if let (Some(batch), Err(error)) = (batch, &outcome) {
+            batch.note(error);
+        }
         self.journal.outcome(draft.ends(&*self.ctx.clock, outcome)).await
     }
 

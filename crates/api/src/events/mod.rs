@@ -41,6 +41,7 @@ use std::sync::Arc;
 const MAX_EVENTS_COUNTED: usize = 1_000;
 
 /// Implements the `Events` gRPC service. See `proto/conclave/v1/events.proto`.
+#[derive(Clone)]
 pub struct EventsService {
     ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,

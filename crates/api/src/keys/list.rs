@@ -21,6 +21,8 @@ use conclave_service::request::{selector, validate};
 use futures::FutureExt;
 use std::collections::BTreeSet;
 
+const KEYS_SHOWN_PER_TURN: usize = 64;
+
 impl KeysService {
     pub(super) async fn list_keys(
         &self,
@@ -79,10 +81,21 @@ impl KeysService {
         } else {
             count(scan, &listed).await
         };
+
+        let mut keys = Vec::with_capacity(records.len());
+        for record in records {
+            keys.push(match call.options().lists_only_names {
+                true => render::key_names(&point.view, record),
+                false => self.shown(&state(), &point, record),
+            });
+            if keys.len() % KEYS_SHOWN_PER_TURN == 0 {
+                call.turn(&point).await;
+            }
+        }
         Ok(v1::ListKeysAnswer {
             total,
             total_is_lower_bound,
-            keys: records.into_iter().map(|record| self.shown(&state(), &point, record)).collect(),
+            keys,
             next_cursor: next_cursor.unwrap_or_default(),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
         })

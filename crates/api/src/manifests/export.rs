@@ -7,7 +7,7 @@ use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord};
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
 use conclave_core::events::model::{NotificationDestination, SubscriptionRecord};
-use conclave_core::ids::{InstanceId, PrincipalId, RingId};
+use conclave_core::ids::{InstanceId, RingId};
 use conclave_core::instances::model::InstanceRecord;
 use conclave_core::keys::lifecycle::{DeletionPolicy, KeyState, RestoredKeyState};
 use conclave_core::keys::model::KeyRecord;
@@ -23,11 +23,7 @@ use conclave_service::error::ApiError;
 use conclave_service::time::timestamp;
 use std::collections::BTreeMap;
 
-pub(super) fn export(
-    state: &State<'_>,
-    reach: &Reach<'_>,
-    now_ms: u64,
-) -> Result<v1::Manifest, ApiError> {
+pub(super) fn export(state: &State<'_>, reach: &Reach<'_>) -> Result<v1::Manifest, ApiError> {
     let mut manifest =
         v1::Manifest { instance: reach.instance.clone().unwrap_or_default(), ..Default::default() };
     let instances = reach.instances(state);
@@ -36,21 +32,16 @@ pub(super) fn export(
     }
     for instance in &instances {
         reach.read_keys(instance.id)?;
-        add_instance(&mut manifest, state, instance, now_ms);
+        add_instance(&mut manifest, state, instance, reach.point.now.rights_ms());
     }
 
-    let is_covered = |instance| reach.covers(state, instance);
-    let principals = principals(state, &is_covered);
+    let principals = principals(state, reach);
     manifest.principals = principals.iter().map(|it| principal(state, it)).collect();
     for (name, members) in members(&principals) {
-        manifest
-            .groups
-            .push(v1::ManifestGroup { name, members: list(members.iter().map(|it| &it.0)) });
+        manifest.groups.push(v1::ManifestGroup { name, members: list(members) });
     }
 
-    let bindings =
-        bindings(state, now_ms).filter(|it| is_covered(state.instance_containing(it.grant.scope)));
-    manifest.bindings = bindings.filter_map(|it| binding(state, &it)).collect();
+    manifest.bindings = bindings(state, reach).filter_map(|it| binding(state, &it)).collect();
     manifest.bindings.sort_by_cached_key(|it| {
         [&it.scope, &it.group, &it.principal, &it.role].map(String::clone)
     });
@@ -83,27 +74,25 @@ pub(super) fn is_deleted(key: &KeyRecord) -> bool {
     matches!(key.state, KeyState::PendingDeletion | KeyState::Destroyed)
 }
 
-/// Returns the lasting principals whose instance, or `None` for the cluster, is covered.
-pub(super) fn principals(
-    state: &State<'_>,
-    is_covered: &dyn Fn(Option<InstanceId>) -> bool,
-) -> Vec<PrincipalRecord> {
-    let mut all = state.principals(None, usize::MAX);
-    all.retain(|it| is_described(it) && is_covered(it.instance));
+/// Returns the lasting principals that are covered.
+pub(super) fn principals(state: &State<'_>, reach: &Reach<'_>) -> Vec<PrincipalRecord> {
+    let mut all = reach.principals(state);
+    all.retain(|it| is_described(it) && reach.covers(state, it.instance));
     all.sort_by(|a, b| a.name.cmp(&b.name));
     all
 }
 
-fn is_described(principal: &PrincipalRecord) -> bool {
+pub(super) fn is_described(principal: &PrincipalRecord) -> bool {
     !principal.disabled && principal.until_ms.is_none()
 }
 
-/// Returns the role bindings that a manifest describes. The grants and access policies of AWS KMS have their own API.
+/// Returns the covered role bindings that a manifest describes. The grants and access policies of AWS KMS have their own API.
 pub(super) fn bindings<'a>(
     state: &'a State<'_>,
-    now_ms: u64,
+    reach: &'a Reach<'_>,
 ) -> impl Iterator<Item = BindingRecord> + 'a {
-    state.bindings(usize::MAX).into_iter().filter(move |it| {
+    let now_ms = reach.point.now.rights_ms();
+    reach.bindings(state).into_iter().filter(move |it| {
         let has_subject = match it.grant.subject {
             Subject::Principal(id) => state.principal(id).is_some_and(|found| is_described(&found)),
             Subject::Group(_) => true,
@@ -111,6 +100,7 @@ pub(super) fn bindings<'a>(
         it.grant.source.is_none()
             && it.is_current(now_ms)
             && has_subject
+            && reach.covers(state, state.instance_containing(it.grant.scope))
             && scope_name(state, it.grant.scope).is_some()
     })
 }
@@ -321,13 +311,11 @@ fn is_plain_role(binding: &BindingRecord, of: &PrincipalRecord) -> bool {
 }
 
 /// Returns the names and IDs of each group's members.
-pub(super) fn members(
-    principals: &[PrincipalRecord],
-) -> BTreeMap<String, Vec<(String, PrincipalId)>> {
+fn members(principals: &[PrincipalRecord]) -> BTreeMap<String, Vec<&String>> {
     let mut members = BTreeMap::<_, Vec<_>>::new();
     for principal in principals {
         for group in &principal.groups {
-            members.entry(group.clone()).or_default().push((principal.name.clone(), principal.id));
+            members.entry(group.clone()).or_default().push(&principal.name);
         }
     }
     members

@@ -27,6 +27,7 @@ use reach::Reach;
 use std::sync::Arc;
 
 /// Implements the `Manifests` gRPC service. See `proto/conclave/v1/manifests.proto`.
+#[derive(Clone)]
 pub struct ManifestsService {
     pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -49,16 +50,15 @@ impl ManifestsService {
         call: &CallContext,
         request: v1::ExportManifestRequest,
     ) -> Result<v1::ExportManifestAnswer, ApiError> {
-        let point = self.ctx.fresh(call).await?;
-        let records = self.ctx.replica().state();
-        let state = State(&*records);
-        let reach = Reach::of(call, &point, &state, &request.instance, false)?;
+        self.apart(call, move |node, call, point| {
+            let records = node.ctx.replica().state();
+            let state = State(&*records);
+            let reach = Reach::of(call, point, &state, &request.instance, false)?;
 
-        let manifest = export::export(&state, &reach, point.now.rights_ms())?;
-        Ok(v1::ExportManifestAnswer {
-            manifest: Some(manifest),
-            log_index: records.applied_index(),
+            let manifest = Some(export::export(&state, &reach)?);
+            Ok(v1::ExportManifestAnswer { manifest, log_index: records.applied_index() })
         })
+        .await
     }
 
     async fn diff_manifest(
@@ -66,8 +66,7 @@ impl ManifestsService {
         call: &CallContext,
         request: v1::DiffManifestRequest,
     ) -> Result<v1::DiffManifestAnswer, ApiError> {
-        let point = self.ctx.fresh(call).await?;
-        let plan = self.plan(call, &point, &request.manifest.unwrap_or_default(), Purpose::Diff)?;
+        let plan = self.plan(call, request.manifest.unwrap_or_default(), Purpose::Diff).await?;
         Ok(v1::DiffManifestAnswer { difference: Some(plan.difference), log_index: plan.log_index })
     }
 
@@ -81,8 +80,7 @@ impl ManifestsService {
         request.manifest = Some(manifest.clone().without_secrets());
         let idempotency = call.idempotency_key::<rpc::ApplyManifest>(&request)?;
 
-        let point = self.ctx.fresh(call).await?;
-        let plan = self.plan(call, &point, &manifest, Purpose::Apply)?;
+        let plan = self.plan(call, manifest, Purpose::Apply).await?;
         if plan.difference.has_more && !request.first_step {
             return Err(too_many_changes());
         }
@@ -113,6 +111,37 @@ impl ManifestsService {
             log_index: done.index,
             replayed: done.replayed,
         })
+    }
+
+    async fn plan(
+        &self,
+        call: &CallContext,
+        manifest: v1::Manifest,
+        purpose: Purpose,
+    ) -> Result<Plan, ApiError> {
+        self.apart(call, move |node, call, point| node.plan_at(call, point, &manifest, purpose))
+            .await
+    }
+
+    /// Does `work` after a read barrier, away from the API's threads. A large manifest takes up to a second.
+    async fn apart<T: Send + 'static>(
+        &self,
+        call: &CallContext,
+        work: impl FnOnce(&Self, &CallContext, &ViewAndTime) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let point = self.ctx.fresh(call).await?;
+        let principal = point.authenticate(call)?.caller().principal();
+        let slot = self.ctx.manifests.acquire(principal).await.ok_or_else(|| {
+            let message = "too many manifests are waiting on this node";
+            ApiError::new(Reason::RateLimited, message, "try again when they are done")
+        })?;
+
+        let (node, call) = (self.clone(), call.clone());
+        let done = self.ctx.spawn_blocking(move || {
+            let _slot = slot;
+            work(&node, &call, &point)
+        });
+        done.await.map_err(|_| ApiError::alarm("the work on a manifest was aborted"))?
     }
 
     /// Generates the material of new keys, and checks the destinations of new subscriptions. Each has the position of its part.

@@ -1,5 +1,6 @@
 //! What a manifest covers, and what its caller may read of that.
 
+use conclave_core::access::model::{BindingRecord, PrincipalRecord};
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::events::model::SubscriptionRecord;
@@ -85,6 +86,21 @@ impl<'a> Reach<'a> {
         state.instance(id).is_some_and(|it| {
             it.closing.is_none() && self.instance.as_ref().is_none_or(|only| *only == it.name)
         })
+    }
+
+    /// Returns the covered principals, and perhaps others.
+    pub(super) fn principals(&self, state: &State<'_>) -> Vec<PrincipalRecord> {
+        match self.instance {
+            Some(_) => self.instances(state).iter().flat_map(|it| state.services(it)).collect(),
+            None => state.principals(None, usize::MAX),
+        }
+    }
+
+    /// Returns the covered role bindings, and perhaps others.
+    pub(super) fn bindings(&self, state: &State<'_>) -> Vec<BindingRecord> {
+        let Some(name) = &self.instance else { return state.bindings(usize::MAX) };
+        let subjects = self.point.view.subjects_near(state.instance_named(name));
+        subjects.iter().flat_map(|subject| state.bindings_of(subject)).collect()
     }
 
     /// Returns the covered subscriptions of the caller, and of the teams that it manages.

@@ -69,11 +69,12 @@ impl CallerRoles {
         }
         let principal = state.principal(who.caller().principal());
         let mut instances = BTreeMap::new();
-        for record in view.instances() {
+        let reached: Vec<_> = match places.contains_key(&None) {
+            true => view.instances().collect(),
+            false => places.keys().filter_map(|id| view.instance((*id)?)).collect(),
+        };
+        for record in reached {
             let within = places.get(&Some(record.id));
-            if within.is_none() && !places.contains_key(&None) {
-                continue;
-            }
             let rule = record.rules.as_ref().and_then(|rules| rules.refusing(address));
             let mut instance = InstanceOfCaller {
                 id: record.id,

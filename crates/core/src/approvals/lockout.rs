@@ -4,17 +4,20 @@ use super::dual_control;
 use super::removal::{self, authority};
 use super::request_record::ApprovalRecord;
 use super::requirements::{ApprovalPolicySource, PolicyInForce, needs_acceptance};
-use super::roster::{ApproverRoster, all_policies};
+use super::roster::{ApproverRoster, all_policies, policies_of};
 use crate::access::grant::Scope;
 use crate::access::issuers::IssuerRecord;
 use crate::access::roles::{Action, Role};
 use crate::access::{self, Authenticated, role_holders};
+use crate::ids::InstanceId;
 use crate::machine::command::Command;
 use crate::machine::consequences::Consequence;
 use crate::machine::context::{ApplyContext, in_dry_run};
 use crate::machine::outcome::Refusal;
 use crate::seal::rewrap;
 use crate::state::overlay::DryRunOverlay;
+use crate::state::record_store::RecordsRead;
+use crate::state::view::StateView;
 use crate::state::{State, StateMut};
 use crate::time::EntryTime;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,12 +57,37 @@ pub fn is_possible(command: &Command) -> bool {
 /// Returns the lockouts that `command` would cause once it has its approvals. A command that would be refused causes none.
 pub fn caused_by(
     state: &State<'_>,
+    view: &StateView,
     now: EntryTime,
     who: &Authenticated,
     command: &Command,
 ) -> BTreeSet<Lockout> {
+    let Some(records) = records_after(state, now, who, command) else { return BTreeSet::new() };
+    let (later, now_ms) = (State(&records), now.rights_ms());
+
+    // A change within an instance leaves all other policies and the cluster-wide roles as they are.
+    let instance = state.instance_containing(command.scope(state));
+    let mut lockouts = missing_approvers([state, &later], view, instance, now_ms);
+    if instance.is_none() {
+        lockouts.extend(lost_roles(state, &later, now_ms).into_iter().map(Lockout::LastHolder));
+    }
+
+    let logs_in = |state: &State<'_>| access::authenticate(state, who.caller(), now_ms).is_ok();
+    if logs_in(state) && !logs_in(&later) {
+        lockouts.insert(Lockout::OwnCredential);
+    }
+    lockouts
+}
+
+/// Returns the worst state to which a command can lead, unless it is refused or of a harmless kind.
+fn records_after<'a>(
+    state: &State<'a>,
+    now: EntryTime,
+    who: &Authenticated,
+    command: &Command,
+) -> Option<DryRunOverlay<&'a dyn RecordsRead>> {
     if !is_possible(command) {
-        return BTreeSet::new();
+        return None;
     }
 
     let mut records = DryRunOverlay { under: state.0, changed: BTreeMap::new() };
@@ -75,9 +103,8 @@ pub fn caused_by(
         step.state.put_machine(step.machine);
         effect
     });
-    if applied.is_err() {
-        return BTreeSet::new();
-    }
+    applied.ok()?;
+
     // An earlier end date has the same effect as a removal, only later.
     if let Command::BindRole(bind) = command
         && let Some(former) = state.binding(&bind.grant)
@@ -93,22 +120,16 @@ pub fn caused_by(
     {
         StateMut(&mut records).put_issuer(&IssuerRecord { removed: true, ..former });
     }
+    Some(records)
+}
 
-    let later = State(&records);
-    let now_ms = now.rights_ms();
-    let mut lockouts = missing_approvers(state, &later, now_ms);
-
-    let held = [state, &later].map(|state| role_holders::usable_roles(state, now_ms));
+/// Returns the essential roles that somebody can use in `state`, but nobody in `later`.
+fn lost_roles(state: &State<'_>, later: &State<'_>, now_ms: u64) -> Vec<Role> {
+    let held = [state, later].map(|state| role_holders::usable_roles(state, now_ms));
     let is_lost = |role: &Role| {
         held.each_ref().map(|roles| roles.iter().any(|it| it.approves_as(*role))) == [true, false]
     };
-    lockouts.extend(ESSENTIAL_ROLES.into_iter().filter(is_lost).map(Lockout::LastHolder));
-
-    let logs_in = |state: &State<'_>| access::authenticate(state, who.caller(), now_ms).is_ok();
-    if logs_in(state) && !logs_in(&later) {
-        lockouts.insert(Lockout::OwnCredential);
-    }
-    lockouts
+    ESSENTIAL_ROLES.into_iter().filter(is_lost).collect()
 }
 
 /// Refuses a command that leaves no Administrator who can log in, unless its caller has accepted that.
@@ -117,10 +138,12 @@ pub(crate) fn keep_administrator(
     who: &Authenticated,
     command: &Command,
 ) -> Result<(), Refusal> {
+    let (state, now_ms) = (step.read(), step.time.rights_ms());
     let is_last = step.has_safe_defaults()
-        && may_remove_administrator(&step.read(), step.time.rights_ms(), command)
-        && caused_by(&step.read(), step.time, who, command)
-            .contains(&Lockout::LastHolder(Role::Administrator));
+        && may_remove_administrator(&state, now_ms, command)
+        && records_after(&state, step.time, who, command).is_some_and(|later| {
+            lost_roles(&state, &State(&later), now_ms).contains(&Role::Administrator)
+        });
     step.accept(Consequence::LastAdministrator, is_last)
 }
 
@@ -135,15 +158,25 @@ fn may_remove_administrator(state: &State<'_>, now_ms: u64, command: &Command) -
         || removal::may_affect_administrator(state, command, now_ms)
 }
 
-/// Returns the policies that lack more approvers in `later` than in `state`.
-fn missing_approvers(state: &State<'_>, later: &State<'_>, now_ms: u64) -> BTreeSet<Lockout> {
-    if !needs_acceptance(state) || all_policies(later).next().is_none() {
+/// Returns the policies of `instance`, or else of the whole cluster, that lack more approvers in `later` than in `state`.
+fn missing_approvers<'a>(
+    [state, later]: [&'a State<'a>; 2],
+    view: &StateView,
+    instance: Option<InstanceId>,
+    now_ms: u64,
+) -> BTreeSet<Lockout> {
+    let [present, wanted]: [BTreeSet<_>; 2] = [state, later].map(|state| match instance {
+        Some(id) => policies_of(state, state.instance(id)).collect(),
+        None => all_policies(state).collect(),
+    });
+    if !needs_acceptance(state) || wanted.is_empty() {
         return BTreeSet::new();
     }
 
-    let before = ApproverRoster::read(state, now_ms);
-    let after = ApproverRoster::read(later, now_ms);
-    let present: BTreeSet<_> = all_policies(state).collect();
+    let [before, after] = [state, later].map(|state| match instance {
+        Some(id) => ApproverRoster::near(state, view, &[id].into(), now_ms),
+        None => ApproverRoster::read(state, now_ms),
+    });
     let lockout = |need: PolicyInForce| {
         let missing_now = if present.contains(&need) { before.shortfall(&need) } else { 0 };
         let missing = after.shortfall(&need);
@@ -159,18 +192,21 @@ fn missing_approvers(state: &State<'_>, later: &State<'_>, now_ms: u64) -> BTree
     let is_listed_first = |need: &PolicyInForce| {
         need.source == ApprovalPolicySource::Tenant || need.place == Scope::Cluster
     };
-    all_policies(later).filter(is_listed_first).filter_map(lockout).collect()
+    wanted.into_iter().filter(is_listed_first).filter_map(lockout).collect()
 }
 
 /// Like [`caused_by`], for the command of an approval request.
 pub fn caused_by_request(
     state: &State<'_>,
+    view: &StateView,
     now: EntryTime,
     request: &ApprovalRecord,
 ) -> BTreeSet<Lockout> {
     let asserted = request.credential.asserted();
     match access::on_behalf(state, request.requested_by, request.id, &asserted) {
-        Ok(requester) => caused_by(state, now, &requester, &rewrap::command_of(state, request)),
+        Ok(requester) => {
+            caused_by(state, view, now, &requester, &rewrap::command_of(state, request))
+        }
         Err(_) => BTreeSet::new(),
     }
 }

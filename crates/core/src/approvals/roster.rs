@@ -11,11 +11,13 @@ use crate::access::exclusive::Exclusion;
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Action;
-use crate::access::{Resource, shared_logins};
+use crate::access::{AccessLookup, Resource, shared_logins};
 use crate::ids::{InstanceId, PrincipalId, TokenId};
+use crate::instances::model::InstanceRecord;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
 use crate::state::State;
+use crate::state::view::StateView;
 use crate::{feature_levels, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,19 +36,45 @@ pub struct ApproverRoster<'a> {
 impl<'a> ApproverRoster<'a> {
     /// Reads the roster as of `now_ms`, on the clock by which credentials and roles expire.
     pub fn read(state: &'a State<'a>, now_ms: u64) -> ApproverRoster<'a> {
+        Self::of(state, state.principals(None, usize::MAX), live_tokens(state, now_ms), now_ms)
+    }
+
+    /// Like [`Self::read`], with only those who matter to the policies of the cluster and of these instances. `view` tells
+    /// who they are, so it may lag behind `state` only by new roles on these instances as a whole.
+    pub fn near(
+        state: &'a State<'a>,
+        view: &StateView,
+        instances: &BTreeSet<InstanceId>,
+        now_ms: u64,
+    ) -> ApproverRoster<'a> {
+        let grants = instances.iter().flat_map(|id| state.grants_on(id.0, usize::MAX));
+        let mut subjects = view.subjects_near(instances.iter().copied());
+        subjects.extend(grants.map(|grant| grant.subject));
+        let ids = view.principals_of(subjects);
+
+        let principals = ids.iter().filter_map(|id| state.principal(*id)).collect();
+        let live = |id: PrincipalId| {
+            let tokens = view.tokens_of(id).filter_map(|token| state.token(token.id));
+            (id, tokens.filter(|token| token.is_live_api_token(now_ms)).collect())
+        };
+        Self::of(state, principals, ids.into_iter().map(live).collect(), now_ms)
+    }
+
+    fn of(
+        state: &'a State<'a>,
+        candidates: Vec<PrincipalRecord>,
+        tokens: BTreeMap<PrincipalId, Vec<TokenRecord>>,
+        now_ms: u64,
+    ) -> ApproverRoster<'a> {
         let (mut principals, mut bindings) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        for who in state.principals(None, usize::MAX) {
-            if !who.can_approve() {
-                continue;
-            }
+        for who in candidates.into_iter().filter(PrincipalRecord::can_approve) {
             let held = bindings_with_groups(state, &Subject::Principal(who.id));
             for binding in held.into_iter().filter(|binding| binding.is_current(now_ms)) {
                 bindings.entry(binding.grant.scope).or_default().push((who.id, binding));
             }
             principals.insert(who.id, who);
         }
-        let (tokens, shared_issuers) =
-            (live_tokens(state, now_ms), shared_logins::issuers_sharing_url(state));
+        let shared_issuers = shared_logins::issuers_sharing_url(state);
         let counts_people = state.machine().feature_level() >= feature_levels::SAFE_DEFAULTS;
         ApproverRoster { state, principals, bindings, tokens, shared_issuers, counts_people }
     }
@@ -90,7 +118,9 @@ impl<'a> ApproverRoster<'a> {
                 );
             }
         }
-        if let Scope::Instance(instance) = scope {
+        if let Scope::Instance(instance) = scope
+            && self.state.exclusive_since(instance).is_some()
+        {
             found.extend(self.excluded_users(instance));
         }
         found.into_iter().collect()
@@ -227,11 +257,13 @@ pub(super) fn is_approver(state: &State<'_>, principal: PrincipalId, now_ms: u64
     let mut bindings = bindings_with_groups(state, &Subject::Principal(principal));
     bindings.retain(|it| it.is_current(now_ms));
 
-    all_policies(state).any(|need| {
-        let on = Resource::of_scope(state, need.place);
-        bindings
-            .iter()
-            .any(|it| on.is_in(it.grant.scope) && need.policy.is_full_approver(it.rights()))
+    bindings.iter().any(|binding| {
+        let approves = |need: PolicyInForce| need.policy.is_full_approver(binding.rights());
+        match binding.grant.scope {
+            Scope::Cluster => all_policies(state).any(approves),
+            Scope::Instance(id) => policies_of(state, state.instance(id)).any(approves),
+            Scope::Ring(..) | Scope::Key(_) => false,
+        }
     })
 }
 
@@ -287,10 +319,17 @@ pub(crate) fn dependent_on_issuer(state: &State<'_>, issuer: &str, now_ms: u64) 
 
 /// The policies of the cluster, of its open instances and of their keys.
 pub(super) fn all_policies(state: &State<'_>) -> impl Iterator<Item = PolicyInForce> {
-    let open = state.instances().into_iter().filter(|it| it.closing.is_none());
-    let scopes = [Scope::Cluster].into_iter().chain(open.map(|it| Scope::Instance(it.id)));
+    in_force_within(state, Scope::Cluster).into_iter().chain(policies_of(state, state.instances()))
+}
+
+/// The policies that are in force in those of `instances` that are open.
+pub(super) fn policies_of(
+    state: &State<'_>,
+    instances: impl IntoIterator<Item = InstanceRecord>,
+) -> impl Iterator<Item = PolicyInForce> {
+    let open = instances.into_iter().filter(|it| it.closing.is_none());
     // A key's policy also guards the role bindings of its instance, so it needs its approvers there.
-    scopes.flat_map(move |scope| in_force_within(state, scope))
+    open.flat_map(move |it| in_force_within(state, Scope::Instance(it.id)))
 }
 
 /// Whether one scope contains the other.
@@ -338,6 +377,17 @@ pub(crate) fn check_satisfiable(step: &ApplyContext, need: &PolicyInForce) -> Re
                 && keys.iter().any(|key| accepted.lacks(who, binding, key).is_empty())
         })
     };
+    // A team that has enough approvers of its own needs no search.
+    let mut own = Tally::default();
+    for who in on.instance().into_iter().flat_map(|id| principals_bound_on(&state, id)) {
+        if who.can_approve() && is_able(&who) {
+            own.add(who.id, groups_of(&state, need, &who));
+        }
+    }
+    if own.missing(need, &groups) == 0 {
+        return Ok(());
+    }
+
     let (mut approvers, mut tally) = (Vec::new(), Tally::default());
     let (mut after, mut looked_at) = (None, 0);
     while tally.missing(need, &groups) > 0 {
@@ -360,4 +410,14 @@ pub(crate) fn check_satisfiable(step: &ApplyContext, need: &PolicyInForce) -> Re
         }
     }
     Ok(())
+}
+
+/// Some of the principals that have a role of their own on a whole instance.
+fn principals_bound_on(state: &State<'_>, instance: InstanceId) -> Vec<PrincipalRecord> {
+    let grants = state.grants_on(instance.0, limits::PRINCIPALS_PER_SCAN_PAGE);
+    let ids = grants.into_iter().filter_map(|grant| match grant.subject {
+        Subject::Principal(id) => Some(id),
+        Subject::Group(_) => None,
+    });
+    BTreeSet::from_iter(ids).into_iter().filter_map(|id| state.principal(id)).collect()
 }

@@ -4,6 +4,7 @@ use super::ballot::{Ballot, Validity, issuer_changed};
 use super::request_record::ApprovalRecord;
 use super::signing::{ApproverSignature, SigningKey, SigningRule};
 use crate::access::Authenticated;
+use crate::access::Resource;
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::model::PrincipalRecord;
 use crate::access::roles::Role;
@@ -12,6 +13,7 @@ use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{IssuerProblem, Refusal};
 use crate::mutants::Mutant;
 use crate::state::State;
+use crate::state::view::StateView;
 use crate::time::EntryTime;
 
 /// Refuses a request or vote from a session whose JWT is older than its issuer's settings.
@@ -47,7 +49,12 @@ pub fn awaits(
 }
 
 /// The names of some principals whose approval would count now.
-pub fn awaited(state: &State<'_>, request: &ApprovalRecord, now: EntryTime) -> Vec<String> {
+pub fn awaited(
+    state: &State<'_>,
+    view: &StateView,
+    request: &ApprovalRecord,
+    now: EntryTime,
+) -> Vec<String> {
     let needs = request.needs(state);
     let can_add = |who: &PrincipalRecord| {
         let ballot = Ballot { state, now, request, who, credential: None, key: None };
@@ -55,7 +62,10 @@ pub fn awaited(state: &State<'_>, request: &ApprovalRecord, now: EntryTime) -> V
             && needs.iter().any(|need| ballot.adds_to(need))
             && keys_or_none(who).any(|key| Ballot { key, ..ballot }.makes_progress())
     };
-    let able = state.principals(None, usize::MAX).into_iter().filter(can_add);
+    let instances =
+        needs.iter().filter_map(|need| Resource::of_scope(state, need.place).instance());
+    let holders = view.principals_of(view.subjects_near(instances));
+    let able = holders.into_iter().filter_map(|id| state.principal(id)).filter(can_add);
     able.map(|who| who.name).take(limits::NAMED_APPROVERS).collect()
 }
 

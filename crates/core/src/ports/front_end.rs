@@ -37,6 +37,8 @@ pub struct FrontEndOptions {
     pub confirmation: Option<Confirmation>,
     /// Whether `GetApprovalPolicy` counts the keys that an instance's policy does not cover, which reads all their policies.
     pub counts_uncovered_keys: bool,
+    /// Whether `ListKeys` returns only the ID, algorithm, aliases and annotations of each key, which is much faster.
+    pub lists_only_names: bool,
     /// Receives the caller's roles from `ListPermissions`.
     pub roles_slot: Option<CallerRolesSlot>,
     /// Receives the report of an object's first export from `ExportObject`.

@@ -28,7 +28,7 @@ impl State<'_> {
     }
 
     /// Returns the services of an instance, in order of their names.
-    pub(crate) fn services(&self, instance: &InstanceRecord) -> Vec<PrincipalRecord> {
+    pub fn services(&self, instance: &InstanceRecord) -> Vec<PrincipalRecord> {
         // The character `0` follows the slash.
         let [from, to] = ["/", "0"].map(|end| [&instance.name, end].concat().into_bytes());
         let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));

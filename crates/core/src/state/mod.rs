@@ -17,6 +17,7 @@ pub mod changes;
 mod credentials;
 mod deleted_objects;
 mod erasure;
+mod holder_index;
 pub(crate) mod key_users;
 mod manifests;
 pub mod objects;

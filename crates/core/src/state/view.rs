@@ -2,6 +2,7 @@
 //! publishing an applied index, so request handlers can read it without a lock.
 
 use super::digest::TouchedRecordKey;
+use super::holder_index::HolderIndex;
 use super::record_store::{RecordsRead, Table};
 use super::request_index::RequestIndex;
 use super::table_keys::pair_key;
@@ -58,6 +59,7 @@ struct AccessIndex {
     token_owners: RedBlackTreeSetSync<(PrincipalId, TokenId)>,
     revoked_logins: PersistentMap<Uuid, Arc<LoginRevocations>>,
     bindings: PersistentMap<Subject, Vec<BindingRecord>>,
+    holders: HolderIndex,
     /// By the key of their record.
     accepted: PersistentMap<Vec<u8>, Arc<AcceptedEntitlementsRecord>>,
 }
@@ -106,6 +108,7 @@ impl StateView {
                 | Table::LoginRevocations
                 | Table::Issuers
                 | Table::Accepted
+                | Table::ScopeBindings
                 | Table::Bindings => Arc::make_mut(&mut next.access).follow(&state, *table, key),
                 Table::Approvals => next.requests.follow(&state, key),
                 Table::Tombstones => next.requests.follow_tombstone(&state, key),
@@ -142,8 +145,43 @@ impl StateView {
         self.access.bindings.values().flatten()
     }
 
+    /// Those who have a role on the cluster, or anywhere in one of these instances. There may be a few others.
+    pub fn subjects_near(
+        &self,
+        instances: impl IntoIterator<Item = InstanceId>,
+    ) -> BTreeSet<Subject> {
+        let homes = instances.into_iter().map(Some).chain([None]);
+        homes.flat_map(|home| self.access.holders.subjects(home)).collect()
+    }
+
+    /// The role bindings of [`Self::subjects_near`], in order of their subjects.
+    pub fn bindings_near(
+        &self,
+        instances: impl IntoIterator<Item = InstanceId>,
+    ) -> impl Iterator<Item = &BindingRecord> {
+        self.subjects_near(instances).into_iter().flat_map(|subject| self.bindings_of(&subject))
+    }
+
+    /// These principals, and the members of these groups.
+    pub(crate) fn principals_of(&self, subjects: BTreeSet<Subject>) -> BTreeSet<PrincipalId> {
+        let mut ids = BTreeSet::new();
+        for subject in subjects {
+            match subject {
+                Subject::Principal(id) => ids.extend([id]),
+                Subject::Group(name) => ids.extend(self.access.holders.members(&name)),
+            }
+        }
+        ids
+    }
+
+    /// The principals that the cluster stores as members of a group, ascending by id.
+    pub fn group_members(&self, group: &str) -> impl Iterator<Item = &PrincipalRecord> + use<'_> {
+        let ids = self.access.holders.members(group);
+        ids.filter_map(|id| self.access.principals.get(&id)).map(Arc::as_ref)
+    }
+
     /// The role bindings of one subject, in order of their scopes.
-    pub(crate) fn bindings_of(&self, subject: &Subject) -> &[BindingRecord] {
+    pub fn bindings_of(&self, subject: &Subject) -> &[BindingRecord] {
         self.access.bindings.get(subject).map_or(&[], Vec::as_slice)
     }
 
@@ -164,6 +202,7 @@ impl StateView {
         } = self;
         let AccessIndex {
             bindings: _,
+            holders: _,
             principals: _,
             credentials: _,
             issuers,
@@ -336,6 +375,7 @@ impl AccessIndex {
             for credential in record.credentials() {
                 access.credentials.insert_mut(credential.id(), record.id);
             }
+            access.holders.replace_principal(None, Some(&record));
             access.principals.insert_mut(record.id, Arc::new(record));
         }
         for record in state.tokens(None, usize::MAX) {
@@ -358,6 +398,9 @@ impl AccessIndex {
             access.issuers.insert_mut(record.name.clone(), Arc::new(record));
         }
         let bindings = state.bindings(usize::MAX);
+        for binding in &bindings {
+            access.holders.add_binding(state, binding);
+        }
         for of_subject in bindings.chunk_by(|a, b| a.grant.subject == b.grant.subject) {
             access.bindings.insert_mut(of_subject[0].grant.subject.clone(), of_subject.to_vec());
         }
@@ -379,7 +422,9 @@ impl AccessIndex {
         match table {
             Table::Principals => {
                 let id = PrincipalId(id_of(key));
-                set(&mut self.principals, id, state.principal(id).map(Arc::new));
+                let (old, new) = (self.principals.get(&id), state.principal(id));
+                self.holders.replace_principal(old.map(Arc::as_ref), new.as_ref());
+                set(&mut self.principals, id, new.map(Arc::new));
             }
             Table::CertificateNames => {
                 let id = text_of(key);
@@ -400,7 +445,10 @@ impl AccessIndex {
                 let id = id_of(key);
                 set(&mut self.revoked_logins, id, state.login_revocations(id).map(Arc::new));
             }
+            // An upgrade indexes bindings without changing them.
+            Table::ScopeBindings => self.holders.follow_binding(state, &key[size_of::<Uuid>()..]),
             Table::Bindings => {
+                self.holders.follow_binding(state, key);
                 let subject = state::subject_of(key).expect(VALID_TABLE_KEY);
                 let bindings = state.bindings_of(&subject);
                 if Mutant::StaleRestriction.active()

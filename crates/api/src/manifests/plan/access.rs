@@ -19,6 +19,7 @@ use conclave_proto::v1::add_credential_request::Credential as Given;
 use conclave_service::error::ApiError;
 use conclave_service::request::validate;
 use data_encoding::HEXLOWER_PERMISSIVE;
+use std::collections::BTreeMap;
 
 impl Planner<'_> {
     pub(super) fn issuer(&mut self, entry: &v1::ManifestIssuer) -> Result<(), Stop> {
@@ -191,7 +192,7 @@ impl Planner<'_> {
             }
         };
 
-        let is_known = self.members.contains_key(&entry.group)
+        let is_known = !self.members(&entry.group).is_empty()
             || self.described.contains(&Described::Named("group", entry.group.clone()));
         if !is_known
             && !entry.group.is_empty()
@@ -272,9 +273,15 @@ impl Planner<'_> {
         self.unbind_omitted(roles.into_iter().map(|it| it.grant))
     }
 
+    /// Returns the lasting members that a group has before any part, by name.
+    fn members(&self, group: &str) -> BTreeMap<String, PrincipalId> {
+        let all = self.reach.point.view.group_members(group);
+        all.filter(|it| export::is_described(it)).map(|it| (it.name.clone(), it.id)).collect()
+    }
+
     pub(super) fn remove_omitted_members(&mut self, entry: &v1::ManifestGroup) -> Result<(), Stop> {
         let Some(wanted) = &entry.members else { return Ok(()) };
-        let members = self.members.remove(&entry.name).unwrap_or_default();
+        let members = self.members(&entry.name);
 
         for (_, principal) in members.into_iter().filter(|(name, _)| !wanted.items.contains(name)) {
             self.push(Command::SetGroupMember(SetGroupMember {
@@ -302,7 +309,7 @@ impl Planner<'_> {
             owned.contains(&grant.scope)
                 || owned.iter().any(|scope| *scope != Scope::Cluster && on.is_in(*scope))
         };
-        let grants = export::bindings(&state, self.reach.point.now.rights_ms()).map(|it| it.grant);
+        let grants = export::bindings(&state, self.reach).map(|it| it.grant);
         let grants: Vec<_> = grants.filter(is_owned).collect();
         self.unbind_omitted(grants)
     }

@@ -11,11 +11,11 @@ mod omitted;
 mod policies;
 mod subscriptions;
 
+use super::ManifestsService;
 use super::reach::Reach;
-use super::{ManifestsService, export};
 use conclave_core::approvals::manifest::Draft;
 use conclave_core::codec;
-use conclave_core::ids::{InstanceId, PrincipalId};
+use conclave_core::ids::InstanceId;
 use conclave_core::keys::use_purpose::sha256;
 use conclave_core::limits::{MANIFEST_BYTES, MANIFEST_KEY_PAIRS, MANIFEST_PARTS};
 use conclave_core::machine::command::{Command, Grant, Scope, WrappedMaterial};
@@ -27,7 +27,7 @@ use conclave_service::approvals::manifest::changes;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::ViewAndTime;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The most notes in a response.
@@ -91,8 +91,6 @@ struct Planner<'a> {
     entry: (&'static str, usize),
     described: BTreeSet<Described>,
     subscriptions: Vec<(usize, String, v1::ManifestSubscription)>,
-    /// The members of each group before any part, by name. Empty unless the manifest names groups.
-    members: BTreeMap<String, Vec<(String, PrincipalId)>>,
     /// The instance of each part.
     instances: BTreeSet<Option<InstanceId>>,
     notes: Vec<String>,
@@ -101,7 +99,7 @@ struct Planner<'a> {
 }
 
 impl ManifestsService {
-    pub(super) fn plan(
+    pub(super) fn plan_at(
         &self,
         call: &CallContext,
         point: &ViewAndTime,
@@ -129,13 +127,6 @@ impl ManifestsService {
             entry: ("", 0),
             described: BTreeSet::new(),
             subscriptions: Vec::new(),
-            members: if manifest.groups.is_empty()
-                && manifest.bindings.iter().all(|it| it.group.is_empty())
-            {
-                BTreeMap::new()
-            } else {
-                export::members(&export::principals(before, &|_| true))
-            },
             instances: BTreeSet::new(),
             notes: Vec::new(),
             bytes: 0,

@@ -22,7 +22,6 @@ impl Planner<'_> {
     pub(super) fn note_omitted(&mut self) {
         let state = self.before;
         let instances = self.reach.instances(state);
-        let is_covered = |instance| self.reach.covers(state, instance);
 
         let mut existing = Vec::new();
         for instance in &instances {
@@ -41,7 +40,7 @@ impl Planner<'_> {
             }
         }
         existing.extend(
-            export::principals(state, &is_covered)
+            export::principals(state, self.reach)
                 .into_iter()
                 .map(|it| Described::Named("principal", it.name)),
         );
@@ -51,12 +50,10 @@ impl Planner<'_> {
             of_teams
                 .map(|it| Described::Named("subscription", export::subscription(state, &it).name)),
         );
-        let kept = export::bindings(state, self.reach.point.now.rights_ms()).map(|it| it.grant);
-        let kept = kept.filter(|it| {
-            is_covered(state.instance_containing(it.scope)) && self.state().binding(it).is_some()
-        });
+        let kept = export::bindings(state, self.reach).map(|it| it.grant);
+        let kept = kept.filter(|it| self.state().binding(it).is_some());
         existing.extend(kept.map(Described::Binding));
-        if is_covered(None) {
+        if self.reach.covers(state, None) {
             existing
                 .extend(state.issuers().into_iter().map(|it| Described::Named("issuer", it.name)));
             existing.extend(state.approval_policy().map(|_| Described::Policy(Scope::Cluster)));

@@ -9,6 +9,7 @@ use crate::ids::{InstanceId, KeyId, RingId};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::KeyRecord;
 use crate::state::State;
+use crate::state::view::StateView;
 use std::collections::BTreeSet;
 
 /// The keys of one instance that are to share a request.
@@ -95,8 +96,8 @@ impl BulkSelection {
 
 impl ChangeKeys {
     /// Whether the keys' policies have enough approvers whose roles cover the whole scope at `now_ms`.
-    pub fn has_approvers(&self, state: &State<'_>, now_ms: u64) -> bool {
-        let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, now_ms));
+    pub fn has_approvers(&self, state: &State<'_>, view: &StateView, now_ms: u64) -> bool {
+        let roster = ApproverRoster::near(state, view, &[self.instance].into(), now_ms);
         let need = |policy: &ApprovalPolicy| PolicyInForce::of(self.scope(), policy.clone());
         self.policies.iter().all(|policy| roster.shortfall(&need(policy)) == 0)
     }

@@ -238,7 +238,7 @@ impl AccessContext<'_> {
             Subject::Group(group) => group,
         };
 
-        let mut members = self.principals(|principal| principal.groups.contains(group));
+        let mut members = enabled_names(self.point.view.group_members(group));
         if let Some((issuer, _)) = group.split_once(':') {
             members
                 .insert(0, format!("any principal whose JWT from {} asserts it", quoted(issuer)));
@@ -279,9 +279,10 @@ impl AccessContext<'_> {
     }
 
     fn add_issuer(&mut self, name: &str) {
-        let users = self.principals(|principal| {
-            principal.credentials().any(|found| found.issuer() == Some(name))
-        });
+        let users =
+            enabled_names(self.point.view.principals().filter(|principal| {
+                principal.credentials().any(|found| found.issuer() == Some(name))
+            }));
         self.add(format!("Principals that log in through {name}"), users);
     }
 
@@ -322,8 +323,11 @@ impl AccessContext<'_> {
                 .into_iter()
                 .any(|action| action.is_use() && binding.rights().permits(action))
         };
-        let bindings =
-            self.bindings().filter(|binding| on.is_in(binding.grant.scope) && uses_keys(binding));
+        let bindings = self
+            .point
+            .view
+            .bindings_near(on.instance())
+            .filter(|it| self.is_current(it) && on.is_in(it.grant.scope) && uses_keys(it));
         let holders = bindings.map(|binding| match &binding.grant.subject {
             Subject::Principal(id) => format!("{} as {}", name_of(self.state, *id), role(binding)),
             Subject::Group(group) => format!("the group {} as {}", quoted(group), role(binding)),
@@ -336,7 +340,7 @@ impl AccessContext<'_> {
     /// The roles of a subject, those with the widest scope first.
     fn roles_of(&self, subject: &Subject) -> Vec<String> {
         let mut bindings: Vec<_> =
-            self.bindings().filter(|binding| binding.grant.subject == *subject).collect();
+            self.point.view.bindings_of(subject).iter().filter(|it| self.is_current(it)).collect();
         bindings.sort_by_key(|binding| binding.grant.scope);
 
         let text = |binding: &BindingRecord| {
@@ -345,16 +349,8 @@ impl AccessContext<'_> {
         bindings.into_iter().map(text).collect()
     }
 
-    fn bindings(&self) -> impl Iterator<Item = &BindingRecord> {
-        self.point.view.bindings().filter(|binding| binding.is_current(self.point.now.rights_ms()))
-    }
-
-    /// The names of the enabled principals that match, in order.
-    fn principals(&self, matches: impl Fn(&PrincipalRecord) -> bool) -> Vec<String> {
-        let all = self.state.principals(None, usize::MAX).into_iter();
-        let found = all.filter(|principal| !principal.disabled && matches(principal));
-        let names: BTreeSet<_> = found.map(|principal| principal.name).collect();
-        names.into_iter().collect()
+    fn is_current(&self, binding: &BindingRecord) -> bool {
+        binding.is_current(self.point.now.rights_ms())
     }
 
     fn scope_name(&self, scope: Scope) -> String {
@@ -377,6 +373,14 @@ impl AccessContext<'_> {
             self.sentences.push(sentence);
         }
     }
+}
+
+/// The names of the enabled ones among `principals`, in order.
+fn enabled_names<'a>(principals: impl Iterator<Item = &'a PrincipalRecord>) -> Vec<String> {
+    let mut names: Vec<_> =
+        principals.filter(|it| !it.disabled).map(|it| it.name.clone()).collect();
+    names.sort();
+    names
 }
 
 fn role(binding: &BindingRecord) -> String {

@@ -47,7 +47,7 @@ pub(crate) async fn check(
         return Ok(());
     };
 
-    let lockouts = caused_by(&state, point.now, &who, command);
+    let lockouts = caused_by(&state, &point.view, point.now, &who, command);
     let found = [
         (Consequence::Irreversible, irreversible(&state, command, point.now.at_ms)),
         (Consequence::Lockout, lockout::describe(&state, &point, &lockouts)),

@@ -17,7 +17,11 @@ pub(super) fn warning(
     point: &ViewAndTime,
     request: &ApprovalRecord,
 ) -> Option<String> {
-    let text = describe(state, point, &lockout::caused_by_request(state, point.now, request))?;
+    let text = describe(
+        state,
+        point,
+        &lockout::caused_by_request(state, &point.view, point.now, request),
+    )?;
     Some(format!("Warning: {text}"))
 }
 

@@ -69,7 +69,11 @@ fn preview(
 
     let mut preview = Preview {
         irreversible: command_description::irreversible_of_command(state, command, now.at_ms),
-        lockout: lockout::describe(state, point, &caused_by(state, now, &who, command)),
+        lockout: lockout::describe(
+            state,
+            point,
+            &caused_by(state, &point.view, now, &who, command),
+        ),
         consequences: run.accepted,
         needs_credential: run.needs_credential,
         seals: matches!(command, Command::Seal(_)),

@@ -21,7 +21,6 @@ use conclave_core::machine::command::Command;
 use conclave_core::machine::command::Scope;
 use conclave_core::machine::command_name::CommandName;
 use conclave_core::machine::consequences::Consequences;
-use conclave_core::machine::entry::EntryTime;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
 use conclave_formats::Reason;
@@ -213,13 +212,13 @@ fn counts_requester(
 /// Names the principals whose approval an open request would count.
 pub fn who_can_approve(
     state: &State<'_>,
-    now: EntryTime,
+    point: &ViewAndTime,
     record: &ApprovalRecord,
 ) -> Option<String> {
-    if record.state_at(state, now.approvals_ms()) != ApprovalState::Open {
+    if record.state_at(state, point.now.approvals_ms()) != ApprovalState::Open {
         return None;
     }
-    let names = approvals::awaited(state, record, now);
+    let names = approvals::awaited(state, &point.view, record, point.now);
     (!names.is_empty()).then(|| format!("these principals can approve: {}", names.join(", ")))
 }
 
@@ -266,7 +265,7 @@ pub fn detailed(
     let refusal =
         is_open.then(|| approvals::check_beforehand(state, point.now, caller, record).err());
     let vote_problem = refusal.flatten().map_or_else(String::new, |refusal| {
-        let others = who_can_approve(state, point.now, record);
+        let others = who_can_approve(state, point, record);
         [refusal.to_string()].into_iter().chain(others).collect::<Vec<_>>().join("; ")
     });
 

@@ -62,6 +62,18 @@ pub fn key_with_all_versions(state: &State<'_>, view: &StateView, record: KeyRec
     key_of(state, view, record, versions)
 }
 
+/// Renders what names a key, for which no other record is read.
+pub fn key_names(view: &StateView, record: KeyRecord) -> v1::Key {
+    v1::Key {
+        id: record.id.to_string(),
+        algorithm: record.algorithm.name().to_owned(),
+        annotations: annotations(view, record.annotations.as_ref()),
+        aliases: record.aliases,
+        alias_dates: record.alias_dates.into_iter().flatten().map(alias_dates).collect(),
+        ..Default::default()
+    }
+}
+
 /// Returns until when clients may write under a version older than the primary one.
 pub fn old_versions_written_until(
     key: &KeyRecord,

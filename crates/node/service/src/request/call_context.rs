@@ -50,7 +50,9 @@ pub(crate) enum RefusalAuditTarget {
     Instance(InstanceId),
 }
 
-/// The parsed metadata of one RPC, and the state that is collected while it is authenticated and authorized.
+/// The parsed metadata of one RPC, and the state that is collected while it is authenticated and authorized. A clone is the
+/// same call.
+#[derive(Clone)]
 pub struct CallContext {
     pub(super) claim: Arc<Result<PresentedCredential, ApiError>>,
     /// Set if the call is an item of a batch.
@@ -89,7 +91,7 @@ pub struct CallContext {
     pub(super) header_request: Option<RequestId>,
     pub(super) quota: Arc<CallRateLimits>,
     pub(super) entropy: Arc<dyn Entropy>,
-    pub(super) progress: CallProgress,
+    pub(super) progress: Arc<CallProgress>,
 }
 
 /// What is collected while a call is authenticated and authorized.
@@ -146,29 +148,7 @@ impl CallContext {
 
     /// Returns a context with the same metadata, in which nothing is counted or resolved yet.
     pub(super) fn for_item_of(&self, batch: Arc<CallBatch>) -> Self {
-        Self {
-            claim: self.claim.clone(),
-            batch: Some(batch),
-            peer: self.peer.clone(),
-            deadline: self.deadline.clone(),
-            min_index: self.min_index,
-            instance: self.instance.clone(),
-            has_fixed_instance: self.has_fixed_instance,
-            reason: self.reason.clone(),
-            confirms_first: self.confirms_first,
-            accepted: self.accepted,
-            takes_turns: false,
-            worker: self.worker.clone(),
-            issuers: self.issuers.clone(),
-            wrapping_keys: self.wrapping_keys.clone(),
-            replica: self.replica.clone(),
-            attempt: self.attempt.clone(),
-            front_end: self.front_end.clone(),
-            header_request: self.header_request,
-            quota: self.quota.clone(),
-            entropy: self.entropy.clone(),
-            progress: CallProgress::default(),
-        }
+        Self { batch: Some(batch), takes_turns: false, progress: Arc::default(), ..self.clone() }
     }
 
     /// Waits until the call may do the next step of some long work, which should take about 100 microseconds.

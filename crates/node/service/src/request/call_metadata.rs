@@ -1,6 +1,6 @@
 //! Reads the headers and the connection of a request into its [`CallContext`].
 
-use super::call_context::{CallContext, CallProgress};
+use super::call_context::CallContext;
 use super::deadline::Deadline;
 use super::node_context::NodeContext;
 use super::selector::{self, InstanceSelector};
@@ -105,7 +105,7 @@ impl CallContext {
             header_request: validate::request_id_header(headers).ok().flatten(),
             quota: quota.clone(),
             entropy: node.entropy.clone(),
-            progress: CallProgress::default(),
+            progress: Arc::default(),
         })
     }
 }

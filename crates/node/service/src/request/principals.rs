@@ -5,12 +5,15 @@ use super::read_point::{AccessTarget, ViewAndTime};
 use super::validate::PrincipalSelector;
 use super::visibility::Visibility;
 use crate::error::ApiError;
+use conclave_core::access::model::PrincipalRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::machine::command::Scope;
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
+use conclave_core::state::view::StateView;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 impl ViewAndTime {
@@ -129,6 +132,21 @@ impl Reach {
             Self::Cluster => true,
             Self::Instances(own) => instance.is_some_and(|id| own.contains(&id)),
         }
+    }
+
+    /// Returns the principals within reach, ascending by ID.
+    pub fn principals<'a>(
+        &self,
+        state: &State<'_>,
+        view: &'a StateView,
+    ) -> Box<dyn Iterator<Item = Cow<'a, PrincipalRecord>> + 'a> {
+        let Self::Instances(own) = self else {
+            return Box::new(view.principals().map(Cow::Borrowed));
+        };
+        let instances = own.iter().filter_map(|id| view.instance(*id));
+        let mut services: Vec<_> = instances.flat_map(|it| state.services(it)).collect();
+        services.sort_by_key(|it| it.id);
+        Box::new(services.into_iter().map(Cow::Owned))
     }
 }
 

@@ -366,7 +366,13 @@ fn each_way_to_make_a_policy_unsatisfiable_is_predicted() {
     script.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualDelete)).unwrap();
     let predicted = |script: &ScriptedCluster, command: Command| {
         let admin = authenticated(script, "admin");
-        Vec::from_iter(lockout::caused_by(&script.machine.state(), script.time(), &admin, &command))
+        Vec::from_iter(lockout::caused_by(
+            &script.machine.state(),
+            &script.machine.view,
+            script.time(),
+            &admin,
+            &command,
+        ))
     };
     assert_eq!(predicted(&script, disable_principal("max")), []);
     runs_at_once(script.admin().send(disable_principal("max")));

@@ -51,7 +51,12 @@ fn missing(script: &ScriptedCluster, id: ApprovalId) -> Option<usize> {
 }
 
 fn awaited(script: &ScriptedCluster, id: ApprovalId) -> Vec<String> {
-    let mut names = approvals::awaited(&script.machine.state(), &record(script, id), script.time());
+    let mut names = approvals::awaited(
+        &script.machine.state(),
+        &script.machine.view,
+        &record(script, id),
+        script.time(),
+    );
     names.sort();
     names
 }

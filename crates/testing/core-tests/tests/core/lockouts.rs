@@ -14,7 +14,13 @@ const LAST_OPERATOR: [Lockout; 1] = [Lockout::LastHolder(Role::Operator)];
 
 fn predicted(script: &ScriptedCluster, command: &Command) -> Vec<Lockout> {
     let admin = authenticated(script, "admin");
-    Vec::from_iter(lockout::caused_by(&script.machine.state(), script.time(), &admin, command))
+    Vec::from_iter(lockout::caused_by(
+        &script.machine.state(),
+        &script.machine.view,
+        script.time(),
+        &admin,
+        command,
+    ))
 }
 
 /// Checks that `removal` locks out olga, the only Operator, after `setup`, but nobody once there is a second Operator.

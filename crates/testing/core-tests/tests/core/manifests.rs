@@ -249,6 +249,7 @@ fn approvers_learn_of_a_lockout_beside_a_new_key() {
 
     let lockouts = approvals::lockout::caused_by_request(
         &script.machine.state(),
+        &script.machine.view,
         script.time(),
         &record(&script, id),
     );

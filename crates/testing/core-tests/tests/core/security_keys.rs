@@ -139,7 +139,13 @@ fn ordinary_keys_do_not_keep_such_a_policy_usable() {
     let revocation = revoke_credential(&key_of(MARY).id());
     let script = guarded(Scope::Cluster, ApprovalPreset::DualDelete);
     let admin = authenticated(&script, "admin");
-    let lockouts = lockout::caused_by(&script.machine.state(), script.time(), &admin, &revocation);
+    let lockouts = lockout::caused_by(
+        &script.machine.state(),
+        &script.machine.view,
+        script.time(),
+        &admin,
+        &revocation,
+    );
     assert_eq!(
         Vec::from_iter(lockouts),
         [Lockout::Approvers { place: Scope::Cluster, needed: 2, left: 1 }]

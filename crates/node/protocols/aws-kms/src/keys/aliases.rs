@@ -147,6 +147,7 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
             .extend(resumed.map(|id| Uuid::from_u128(id.as_u128().saturating_sub(1)).to_string()));
         for _ in 0..READS {
             let listed = request
+                .with_options(|options| options.lists_only_names = true)
                 .call::<rpc::ListKeys>(v1::ListKeysRequest {
                     limit: KEYS_PER_READ,
                     cursor,

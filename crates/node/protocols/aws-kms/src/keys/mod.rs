@@ -88,7 +88,10 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
         cursor: cursor.unwrap_or_default().to_owned(),
         ..Default::default()
     };
-    let listed = request.call::<rpc::ListKeys>(call).await?;
+    let listed = request
+        .with_options(|options| options.lists_only_names = true)
+        .call::<rpc::ListKeys>(call)
+        .await?;
     if input.list("ResourceOwners")?.is_some_and(|owners| !owners.contains(&"SELF".into())) {
         return Ok(page("Keys", &[], None));
     }

@@ -110,16 +110,13 @@ fn check_period(seconds: u64) -> TransitResult<()> {
 }
 
 /// Visits the keys of the mount that are not deleted.
-async fn for_each(
-    request: &TransitRequest,
-    visit: &mut (dyn FnMut(v1::Key) + Send),
-) -> TransitResult<()> {
+async fn for_each(client: &Client, visit: &mut (dyn FnMut(v1::Key) + Send)) -> TransitResult<()> {
     let states =
         [v1::KeyState::Enabled, v1::KeyState::Disabled, v1::KeyState::Deactivated].map(i32::from);
     let mut page =
         v1::ListKeysRequest { states: states.into(), limit: PAGE_SIZE, ..Default::default() };
     loop {
-        let answer = request.call::<rpc::ListKeys>(page.clone()).await?;
+        let answer = client.call::<rpc::ListKeys>(page.clone()).await?;
         answer.keys.into_iter().for_each(&mut *visit);
         if answer.next_cursor.is_empty() {
             return Ok(());
@@ -133,7 +130,7 @@ async fn list(request: &TransitRequest) -> TransitResult {
 
     let (after, limit) = (request.params().text("after")?, request.params().number("limit")?);
     let mut names = Vec::new();
-    for_each(request, &mut |key| {
+    for_each(&request.with_options(|options| options.lists_only_names = true), &mut |key| {
         names.extend(key.aliases.iter().map(|alias| name_of(&key, alias).to_owned()))
     })
     .await?;
