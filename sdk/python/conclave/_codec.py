@@ -16,6 +16,20 @@ Converter = Callable[[Any], Any]
 _BYTES = (bytes, bytearray, memoryview)
 
 
+@dataclasses.dataclass(eq=False, repr=False)
+class BaseMessage:
+    """Has the methods that `dataclass` would otherwise compile for each message, during the import."""
+
+    def __eq__(self, other: object) -> bool:
+        if other.__class__ is not self.__class__:
+            return NotImplemented
+        return all(getattr(self, field.name) == getattr(other, field.name) for field in dataclasses.fields(self))
+
+    def __repr__(self) -> str:
+        shown = (f"{field.name}={getattr(self, field.name)!r}" for field in dataclasses.fields(self) if field.repr)
+        return f"{type(self).__qualname__}({', '.join(shown)})"
+
+
 class OpenEnum(enum.StrEnum):
     """An enum that reads the values of later releases as its first member, usually `UNSPECIFIED`."""
 

@@ -25,7 +25,7 @@ struct PythonField {
 pub fn messages(files: &[FileDescriptorProto]) -> String {
     let mut lines = vec![format!(
         "{HEADER}\"\"\"The messages and enums of the API.\"\"\"\n\nfrom __future__ import annotations\n\n\
-         import builtins\nimport dataclasses\nimport datetime\n\nfrom ._codec import OpenEnum"
+         import builtins\nimport dataclasses\nimport datetime\n\nfrom ._codec import BaseMessage, OpenEnum"
     )];
     // Enums come first, because their values are defaults.
     for file in of_api(files) {
@@ -48,14 +48,12 @@ pub fn messages(files: &[FileDescriptorProto]) -> String {
         let comments = ProtoComments::of(file);
         for (at, declared) in (0..).zip(&file.message_type) {
             lines.push(format!(
-                "\n\n@dataclasses.dataclass(kw_only=True)\nclass {}:",
+                "\n\n@dataclasses.dataclass(kw_only=True, eq=False, repr=False)\nclass {}(BaseMessage):",
                 declared.name()
             ));
-            let about = comments.at(&[MESSAGES, at]);
-            lines.extend(about.map(|it| docstring(it, 4) + "\n"));
-            lines.extend(
-                (about.is_none() && declared.field.is_empty()).then(|| "    pass".to_owned()),
-            );
+            // Without a docstring, `dataclass` would take long to make one.
+            let about = comments.at(&[MESSAGES, at]).unwrap_or("A message of the API.");
+            lines.push(docstring(about, 4) + if declared.field.is_empty() { "" } else { "\n" });
             for (part, field) in (0..).zip(&declared.field) {
                 lines.push(attribute(&PythonField::of(field, declared, "")));
                 lines.extend(comments.at(&[MESSAGES, at, PARTS, part]).map(|it| docstring(it, 4)));
