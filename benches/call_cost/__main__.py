@@ -22,7 +22,7 @@ from world import RefusedError, World
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWTH = 10
-ROUNDS = 7
+ROUNDS = 15
 MOST_GROWTH = 1.5
 
 Call = Callable[[str], object]
@@ -37,7 +37,7 @@ def rpcs_without_row() -> set[str]:
 
 
 def rpc_call(rpc: str, world: World) -> Call:
-    return partial(world.call, rpc, CALLS[rpc](world))
+    return partial(world.call_and_confirm, rpc, CALLS[rpc](world))
 
 
 @cache

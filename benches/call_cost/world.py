@@ -4,9 +4,12 @@ import http.client
 import itertools
 import json
 import ssl
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+
+from harness.processes import cpu_clock
 
 Message = dict[str, Any]
 
@@ -30,9 +33,11 @@ class Connection:
         tls = ssl.create_default_context(cafile=folder / "pki/ca.pem")
         self.http = http.client.HTTPSConnection(self.node["api"], context=tls, timeout=120)
 
-    def call(self, rpc: str, request: Message, token: str, instance: str = TEAM) -> Message:
+    def call(self, rpc: str, request: Message, token: str, instance: str = TEAM, asks: bool = False) -> Message:
         headers = {"authorization": f"Bearer {token}", "content-type": "application/json"}
         headers["x-conclave-instance"] = instance
+        if asks:
+            headers["x-conclave-confirm-first"] = "true"
         self.http.request("POST", f"/conclave.v1.{rpc}", json.dumps(request).encode(), headers)
 
         response = self.http.getresponse()
@@ -72,9 +77,17 @@ class World(Connection):
     def prepare(self, rpc: str, **request: Any) -> Message:
         return self.call(rpc, request, self.central)
 
+    def call_and_confirm(self, rpc: str, request: Message, token: str) -> Message:
+        """Asks for the consequences of a change first, as the command line does."""
+        try:
+            return self.call(rpc, request, token, asks=True)
+        except RefusedError as refused:
+            if refused.reason != "POLICY_INVALID":
+                raise
+            return self.call(rpc, request, token)
+
     def cpu_ns(self) -> int:
-        threads = Path(f"/proc/{self.node['pid']}/task").glob("*/schedstat")
-        return sum(int(_read_or_zero(thread).split()[0]) for thread in threads)
+        return time.clock_gettime_ns(cpu_clock(self.node["pid"]))
 
     def load_page(self, path: str, session: str) -> None:
         self.http.request("GET", f"/console{path}", headers={"cookie": f"__Host-conclave={session}"})
@@ -114,11 +127,3 @@ def ask(connection: Connection, rpc: str, request: Message, token: str, instance
             raise
         return str(refused.details["metadata"]["approval"])
     raise AssertionError(f"{rpc} has not waited for approval")
-
-
-def _read_or_zero(path: Path) -> str:
-    """A thread can end at any time."""
-    try:
-        return path.read_text()
-    except OSError:
-        return "0"

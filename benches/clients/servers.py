@@ -16,7 +16,7 @@ from typing import Any
 
 import hvac  # type: ignore[import-untyped]
 from harness.cluster import development_cluster
-from harness.processes import background, wait
+from harness.processes import background, cpu_clock, wait
 
 KEYS = 1_000
 # The names of the keys, with their types in the transit API.
@@ -54,8 +54,8 @@ class Server:
         return hvac.Client(self.url, self.token, verify=self.ca).secrets.transit
 
     def side(self, work: Work) -> Side:
-        """Counts the CPU time of this server. Linux derives the ID of that clock from the process ID."""
-        return Side(work, lambda: time.clock_gettime((~self.pid << 3) | 2))
+        """Counts the CPU time of this server."""
+        return Side(work, lambda: time.clock_gettime(cpu_clock(self.pid)))
 
 
 @dataclass(frozen=True)

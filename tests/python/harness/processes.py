@@ -66,3 +66,8 @@ def background(command: Command, log: Path, environment: Mapping[str, str]) -> I
             yield process
         finally:
             stop(process)
+
+
+def cpu_clock(pid: int) -> int:
+    """Returns the ID of the clock that counts the CPU time of a process, as `clock_getcpuclockid` does on Linux."""
+    return (~pid << 3) | 2

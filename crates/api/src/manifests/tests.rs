@@ -55,6 +55,21 @@ async fn a_manifest_beyond_the_limits_is_refused_or_applied_in_steps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_principal_cannot_fill_the_queue_of_manifests() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let pipeline = admin.colleague("pipeline", "Proposer").await;
+    let diff = async |caller: &TestCaller| {
+        let request = v1::DiffManifestRequest { manifest: Some(keys(1, "")) };
+        caller.diff_manifest(request).await.map(drop).map_err(|status| status.code())
+    };
+
+    let callers = std::iter::repeat_n(&pipeline, 200).chain([&admin]);
+    let results = futures::future::join_all(callers.map(diff)).await;
+    assert!(results.contains(&Err(tonic::Code::ResourceExhausted)));
+    assert_eq!((results[0], results[200]), (Ok(()), Ok(())));
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_changes_fill_a_request_sooner() {
     let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     let mut manifest = keys(MANIFEST_PARTS, "");

@@ -38,8 +38,8 @@ async fn a_right_to_one_key_does_not_extend_to_the_next() {
 }
 
 #[tokio::test]
-async fn each_item_counts_against_the_quota_of_its_instance() {
-    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+async fn the_first_item_beyond_the_quota_ends_the_batch() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     let quota = v1::SetQuotaRequest {
         request_id: request_id(),
@@ -48,7 +48,11 @@ async fn each_item_counts_against_the_quota_of_its_instance() {
         keys: None,
     };
     admin.set_quota(quota).await.unwrap();
-    assert_eq!(outcomes(&admin, &["orders"; 4]).await, [&key, &key, &key, "RATE_LIMITED"]);
+    cluster.nodes[0].journal.take();
+
+    let expected = [vec![key.as_str(); 3], vec!["RATE_LIMITED"; 97]].concat();
+    assert_eq!(outcomes(&admin, &["orders"; 100]).await, expected);
+    assert_eq!(cluster.nodes[0].journal.take().len(), 4);
 }
 
 #[tokio::test]

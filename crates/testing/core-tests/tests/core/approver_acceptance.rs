@@ -22,7 +22,11 @@ use conclave_core::state::record_store::Table;
 use std::ops::Bound::Unbounded;
 
 fn unaccepted(script: &ScriptedCluster, scope: Scope) -> Vec<Entitlement> {
-    ApproverRoster::read(&script.machine.state(), script.now_ms).unaccepted(scope)
+    let (state, view) = (script.machine.state(), &script.machine.view);
+    let instance = state.instance_containing(scope).into_iter().collect();
+    let found = ApproverRoster::near(&state, view, &instance, script.now_ms).unaccepted(scope);
+    assert_eq!(found, ApproverRoster::read(&state, script.now_ms).unaccepted(scope));
+    found
 }
 
 /// Builds a command that accepts all approver entitlements in `scope` that are not accepted yet.

@@ -1,13 +1,18 @@
 //! Tests determinism: the same log produces identical bytes in two implementations of the record store.
 
+use crate::core::approvals::ask_for;
+use crate::core::approver_removal::authenticated;
 use crate::core::layered_records::LayeredRecords;
 use crate::core::script::*;
 use crate::core::test_log::{TestLog, executed_commands};
 use crate::core::test_state_machine::TestStateMachine;
 use crate::core::{access_documents, bulk_requests, erasure, examples, late_approvals};
 use conclave_core::access::roles::{Action, Role};
+use conclave_core::approvals::lockout::{self, Lockout};
+use conclave_core::approvals::policy::ApprovalPreset;
 use conclave_core::machine::command::{
-    Command, CommandKind, CreateKey, DocumentKind, ObjectChange, RemoveAccessDocument,
+    Command, CommandKind, CreateKey, DeletionPolicyChange, DocumentKind, Grant, ObjectChange,
+    RemoveAccessDocument, Scope,
 };
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::outcome::{Applied, Outcome};
@@ -184,6 +189,33 @@ fn the_view_reads_what_was_touched_and_no_more() {
             assert_eq!(view, s.machine.view);
             counted.reads.get()
         })
+    });
+    assert_eq!(reads[0], reads[1]);
+}
+
+#[test]
+fn a_teams_lockout_is_predicted_without_reading_other_teams() {
+    let (own, other) = (Scope::Instance(home()), Scope::Instance(instance_id("other")));
+    let of_group = || Grant { scope: own, ..group_grant(Role::Manager, "shop") };
+
+    let reads = [1, 50].map(|count| {
+        let mut s = ScriptedCluster::unsealed();
+        s.admin().send(create_instance("other", DeletionPolicyChange::default())).unwrap();
+        for name in (0..count).map(|n| format!("other-{n}")) {
+            s.add(&name, &[]);
+            s.admin().send(bind(grant_in(other, Role::Manager, &name), None)).unwrap();
+        }
+        s.add("ann", &[]);
+        s.admin().send(join("shop", "ann")).unwrap();
+        s.admin().send(bind(of_group(), None)).unwrap();
+        s.admin().send(ask_for(own, ApprovalPreset::DualDelete)).unwrap();
+
+        let counted = ReadCountingRecords { records: &s.machine.records, reads: Cell::new(0) };
+        let (admin, removal) = (authenticated(&s, "admin"), unbind(of_group()));
+        let found =
+            lockout::caused_by(&State(&counted), &s.machine.view, s.time(), &admin, &removal);
+        assert_eq!(Vec::from_iter(found), [Lockout::Approvers { place: own, needed: 2, left: 1 }]);
+        counted.reads.get()
     });
     assert_eq!(reads[0], reads[1]);
 }

@@ -5,6 +5,7 @@ use crate::core::derived_indexes;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::apply::{TouchedRecords, apply};
+use conclave_core::machine::command::Scope;
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{Applied, Outcome};
@@ -94,6 +95,16 @@ impl<R: Records> TestStateMachine<R> {
         assert_eq!(self.digest, StateDigest::of(&self.records), "digest at {}", self.index);
         assert_eq!(self.view, StateView::load(&self.records, self.index), "view at {}", self.index);
         derived_indexes::assert_follow_from_the_keys(&self.records);
+
+        for binding in self.view.bindings() {
+            let instance = self.state().instance_containing(binding.grant.scope);
+            let is_found = self.view.subjects_near(instance).contains(&binding.grant.subject);
+            // A binding outlasts its key for a while, and then applies nowhere.
+            assert!(
+                is_found || (instance.is_none() && binding.grant.scope != Scope::Cluster),
+                "{binding:?}"
+            );
+        }
     }
 
     fn records_of(&self, table: Table) -> Vec<Record> {

@@ -156,9 +156,11 @@ async fn decrypt_known_answer(client: &mut CallClient, algorithm: &str, call: Ca
 /// Sends a batch of `item` and an invalid item, and returns the result of the former. A second valid item would weaken
 /// the invariant `audit_before_response`, which expects one record for each response.
 async fn batch(client: &mut CallClient, call: Call, item: Value) -> Step<Value> {
-    let mut response = client.send(Manager, call, json!({"items": [item, {}]})).await?;
-    client.check_length("results of a batch", &response["results"], 2);
-    client.check("the result of an invalid item", &response["results"][1]["done"], Value::Null);
+    // One item more than a node serves in a turn.
+    let items = [vec![item], vec![json!({}); 25]].concat();
+    let mut response = client.send(Manager, call, json!({"items": items})).await?;
+    client.check_length("results of a batch", &response["results"], 26);
+    client.check("the result of an invalid item", &response["results"][25]["done"], Value::Null);
 
     Ok(response["results"][0]["done"].take())
 }
