@@ -8,7 +8,7 @@ import builtins
 import dataclasses
 import datetime
 
-from ._codec import OpenEnum
+from ._codec import BaseMessage, OpenEnum
 
 
 class KeyState(OpenEnum):
@@ -203,8 +203,10 @@ class ReportPart(OpenEnum):
     """The daily counts of exports and of derived branch keys, oldest first."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Principal:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Principal(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the principal, a UUID."""
     name: str = ""
@@ -227,8 +229,8 @@ class Principal:
     """Name of the instance to which the principal belongs, if it is a service."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class HomeRing:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class HomeRing(BaseMessage):
     """The key ring of a principal's new keys in one instance, unless a request names another."""
 
     instance: str = ""
@@ -239,8 +241,10 @@ class HomeRing:
     """Whether the key ring was deleted. If so, the principal must name a key ring to create a key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetHomeRingRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetHomeRingRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
@@ -249,8 +253,10 @@ class SetHomeRingRequest:
     """Name or ID of the key ring. Empty to clear the home ring."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class HomeRingAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class HomeRingAnswer(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name of the principal."""
     home_ring: HomeRing | None = None
@@ -261,8 +267,10 @@ class HomeRingAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Credential:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Credential(BaseMessage):
+    """A message of the API."""
+
     kind: str = ""
     """\"cert\", \"jwt\", \"jwt-pattern\", \"signing-key\", \"token\" or \"access-key\"."""
     id: str = ""
@@ -273,8 +281,10 @@ class Credential:
     """When the credential last authenticated a call; see `Token.last_used_at`. Always unset for a signing key, which authenticates no call."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreatePrincipalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreatePrincipalRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
@@ -285,8 +295,10 @@ class CreatePrincipalRequest:
     """Optional address for notifications about state changes of keys on which the principal has a role, and about requests that await its approval."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class OnboardPrincipalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class OnboardPrincipalRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
@@ -321,8 +333,8 @@ class OnboardPrincipalRequest:
     """Optional expiry time, which a wait for approval does not postpone. With a lifetime too, the earlier end applies. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PinDetails:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PinDetails(BaseMessage):
     """The dates and the kind of a pinned certificate. The calendar announces its expiry and suggests its renewal from them. They do not decide whether the certificate is accepted."""
 
     not_before: datetime.datetime | None = None
@@ -337,8 +349,10 @@ class PinDetails:
     """The KMIP port in the client's configuration, which a suggested renewal repeats. Zero for the default port."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class OnboardTeamRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class OnboardTeamRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
@@ -351,16 +365,18 @@ class OnboardTeamRequest:
     """Login prefixes to take away. The services lose the logins under them."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class OnboardTeamAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class OnboardTeamAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class OnboardingRole:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class OnboardingRole(BaseMessage):
     """A role binding that `OnboardPrincipal` creates."""
 
     role: str = ""
@@ -371,8 +387,10 @@ class OnboardingRole:
     """Optional actions and encryption contexts to which the binding is limited."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UpdatePrincipalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UpdatePrincipalRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
@@ -381,8 +399,10 @@ class UpdatePrincipalRequest:
     """The address for notifications. An empty string removes the address."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AddCredentialRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AddCredentialRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
@@ -399,16 +419,18 @@ class AddCredentialRequest:
     """The SHA-256 fingerprint of one client certificate from any issuer. Only the KMIP listener accepts such a pinned certificate."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RevokeCredentialRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RevokeCredentialRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     id: str = ""
     """The `Credential.id` of the credential. To revoke a token, use `RevokeToken`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Issuer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Issuer(BaseMessage):
     """A trusted issuer of JWTs."""
 
     name: str = ""
@@ -429,8 +451,10 @@ class Issuer:
     """Whether the nodes publish a secret for that client."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AddIssuerRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AddIssuerRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
@@ -453,29 +477,35 @@ class AddIssuerRequest:
     """The secret of `login_client_id`, if the provider is Google, which does not treat it as confidential. Nodes show it to unauthenticated clients. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListIssuersRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListIssuersRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListIssuersAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListIssuersAnswer(BaseMessage):
+    """A message of the API."""
+
     issuers: list[Issuer] = dataclasses.field(default_factory=list)
     """The issuers, sorted by name."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RemoveIssuerRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RemoveIssuerRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
     """Name of the issuer."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class IssuerAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class IssuerAnswer(BaseMessage):
+    """A message of the API."""
+
     issuer: Issuer | None = None
     """The issuer. Unset if it was removed."""
     log_index: int = 0
@@ -484,38 +514,48 @@ class IssuerAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PrincipalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PrincipalRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
     """Name or ID of the principal."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetPrincipalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetPrincipalRequest(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name or ID of the principal."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListPrincipalsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListPrincipalsRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. Default: 100."""
     cursor: str = ""
     """The `next_cursor` of the previous page. Empty for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListPrincipalsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListPrincipalsAnswer(BaseMessage):
+    """A message of the API."""
+
     principals: list[Principal] = dataclasses.field(default_factory=list)
     """One page of principals."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GroupRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GroupRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     group: str = ""
@@ -524,8 +564,10 @@ class GroupRequest:
     """Name or ID of the principal."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PrincipalAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PrincipalAnswer(BaseMessage):
+    """A message of the API."""
+
     principal: Principal | None = None
     """The principal, including any change that the call has made."""
     log_index: int = 0
@@ -534,8 +576,10 @@ class PrincipalAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Token:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Token(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the token, a UUID. It is not secret."""
     principal: str = ""
@@ -562,8 +606,10 @@ class Token:
     """When the token last authenticated a call on any node. Calls in a session that was started with the token count too. Nodes report this every few seconds. Unset if no use is recorded."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateAccessKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateAccessKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
@@ -574,8 +620,10 @@ class CreateAccessKeyRequest:
     """Optional expiry time, which a wait for approval does not postpone. With a lifetime too, the earlier end applies. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateAccessKeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateAccessKeyAnswer(BaseMessage):
+    """A message of the API."""
+
     token: Token | None = None
     """The record of the access key. Unset while the access key waits for approval."""
     access_key_id: str = ""
@@ -590,8 +638,10 @@ class CreateAccessKeyAnswer:
     """ID of the approval request, if the access key works only after that is approved."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateTokenRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateTokenRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
@@ -604,8 +654,10 @@ class CreateTokenRequest:
     """Optional expiry time, which a wait for approval does not postpone. With a lifetime too, the earlier end applies. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateLimitedTokenRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateLimitedTokenRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
@@ -620,8 +672,10 @@ class CreateLimitedTokenRequest:
     """Optional expiry time, which a wait for approval does not postpone. With a lifetime too, the earlier end applies. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateTokenAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateTokenAnswer(BaseMessage):
+    """A message of the API."""
+
     token: Token | None = None
     """The record of the token, without its secret."""
     secret: str = dataclasses.field(default="", repr=False)
@@ -634,8 +688,10 @@ class CreateTokenAnswer:
     """ID of the approval request, if creating the token requires approval. In that case `token` is unset, and the secret works only after the request is approved."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RenewTokenRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RenewTokenRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ttl_s: int = 0
@@ -648,16 +704,20 @@ class RenewTokenRequest:
     """Change nothing, and return the token with a new random secret that does not work yet. A client that cannot compute a token's checksum saves it, and then renews with `new_secret_sha256`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignInRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignInRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ttl_s: int = 0
     """Lifetime in seconds, 1 to 28800. Default: 28800."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class LogInRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class LogInRequest(BaseMessage):
+    """A message of the API."""
+
     ttl_s: int = 0
     """Lifetime in seconds, 1 to 28800. Default: 28800. For AWS credentials 1 to 43200, and by default 3600. The result never outlives the caller's credential."""
     child: bool = False
@@ -666,8 +726,10 @@ class LogInRequest:
     """Issue temporary AWS credentials for the instance with this account ID or name. The caller must present a JWT, and have a role in that instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class LogInAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class LogInAnswer(BaseMessage):
+    """A message of the API."""
+
     token: Token | None = None
     """The ID and expiry time of the new credential."""
     secret: str = dataclasses.field(default="", repr=False)
@@ -676,8 +738,10 @@ class LogInAnswer:
     """Set for AWS credentials, whose access key ID is in `token`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignOutRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignOutRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     token_id: str = ""
@@ -686,13 +750,15 @@ class SignOutRequest:
     """Set this to also accept, as `token_id`, the ID of the API token that authenticates this call. That token is then revoked."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetCallerRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetCallerRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CallerAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CallerAnswer(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name of the caller."""
     principal_id: str = ""
@@ -711,14 +777,18 @@ class CallerAnswer:
     """Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListPermissionsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListPermissionsRequest(BaseMessage):
+    """A message of the API."""
+
     scope: str = ""
     """A scope, as in `BindRoleRequest`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListPermissionsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListPermissionsAnswer(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name of the caller."""
     permissions: list[Permission] = dataclasses.field(default_factory=list)
@@ -729,16 +799,20 @@ class ListPermissionsAnswer:
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Permission:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Permission(BaseMessage):
+    """A message of the API."""
+
     action: str = ""
     """For example \"DisableKey\"."""
     approvers: int = 0
     """The number of principals that must approve, including the caller. 0 if no policy covers the action. A command that could bypass an approval policy also requires approval, which this field does not show. Under `dual-control`, it is also 0 if the need depends on the call, as that of `BindRole` does."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListTokensRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListTokensRequest(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Optional name or ID. If set, only this principal's tokens are returned."""
     limit: int = 0
@@ -747,24 +821,30 @@ class ListTokensRequest:
     """The `next_cursor` of the previous page. Unset for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListTokensAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListTokensAnswer(BaseMessage):
+    """A message of the API."""
+
     tokens: list[Token] = dataclasses.field(default_factory=list)
     """One page of tokens, sessions and access keys."""
     next_cursor: int | None = None
     """The `cursor` for the next page. Unset on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RevokeTokenRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RevokeTokenRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     token_id: str = ""
     """ID of a token, or an access key ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TokenAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TokenAnswer(BaseMessage):
+    """A message of the API."""
+
     token: Token | None = None
     """The token after the change."""
     log_index: int = 0
@@ -773,8 +853,8 @@ class TokenAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Binding:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Binding(BaseMessage):
     """A role granted to a principal or group in a scope."""
 
     id: str = ""
@@ -795,8 +875,8 @@ class Binding:
     """For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Restriction:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Restriction(BaseMessage):
     """Narrows a role binding. At least one field must be set."""
 
     actions: list[str] = dataclasses.field(default_factory=list)
@@ -807,8 +887,8 @@ class Restriction:
     """Whether the encryption context must have no other names than those in `context`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ContextPair:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ContextPair(BaseMessage):
     """One pair of an encryption context. Names and values are compared exactly."""
 
     name: str = ""
@@ -817,8 +897,10 @@ class ContextPair:
     """The value, such as \"acme\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BindNarrowedRoleRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BindNarrowedRoleRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     role: str = ""
@@ -839,8 +921,10 @@ class BindNarrowedRoleRequest:
     """Removes the limits of an existing binding that the request omits. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BindRoleRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BindRoleRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     role: str = ""
@@ -859,8 +943,10 @@ class BindRoleRequest:
     """Removes the limits of an existing binding that the request omits. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UnbindRoleRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UnbindRoleRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     role: str = ""
@@ -873,8 +959,10 @@ class UnbindRoleRequest:
     """The scope of the binding, as in `BindRoleRequest`. Default: `cluster` or, if the role is not bound there, the selected instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BindingAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BindingAnswer(BaseMessage):
+    """A message of the API."""
+
     binding: Binding | None = None
     """The role binding that the call has created or removed."""
     log_index: int = 0
@@ -885,8 +973,10 @@ class BindingAnswer:
     """True if the binding has replaced one with a tighter restriction."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListBindingsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListBindingsRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
     cursor: int | None = None
@@ -895,8 +985,10 @@ class ListBindingsRequest:
     """List only the unexpired bindings of the caller and its groups, in all instances. This requires no role. Requires feature level 15."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeyBindingsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeyBindingsRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID or alias."""
     limit: int = 0
@@ -905,8 +997,10 @@ class ListKeyBindingsRequest:
     """The `next_cursor` of the previous page. Unset for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListBindingsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListBindingsAnswer(BaseMessage):
+    """A message of the API."""
+
     bindings: list[Binding] = dataclasses.field(default_factory=list)
     """One page of role bindings."""
     next_cursor: int | None = None
@@ -915,8 +1009,8 @@ class ListBindingsAnswer:
     """Set if the request had `own`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CallerMembership:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CallerMembership(BaseMessage):
     """What decides, besides its bindings, which roles a caller has."""
 
     groups: list[str] = dataclasses.field(default_factory=list)
@@ -925,8 +1019,10 @@ class CallerMembership:
     """True if the caller is suspended, so that its roles count only for approvals."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CheckRoleRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CheckRoleRequest(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name or ID of the principal whose roles are checked."""
     action: str = ""
@@ -939,8 +1035,10 @@ class CheckRoleRequest:
     """Without a key: check the action on the call's instance, instead of on the cluster."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CheckRoleAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CheckRoleAnswer(BaseMessage):
+    """A message of the API."""
+
     allowed: bool = False
     """True if one of the principal's role bindings permits the action."""
     because: str = ""
@@ -952,16 +1050,20 @@ class CheckRoleAnswer:
         return self.allowed
 
 
-@dataclasses.dataclass(kw_only=True)
-class SuggestRolesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SuggestRolesRequest(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name or ID of the principal."""
     recent_only: bool = False
     """Whether to remove also the rights that the principal would need at its next start if it holds a key or a data key. A KMIP client's bindings stay even then."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SuggestRolesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SuggestRolesAnswer(BaseMessage):
+    """A message of the API."""
+
     principal: str = ""
     """Name of the principal."""
     changes: list[SuggestedChange] = dataclasses.field(default_factory=list)
@@ -978,8 +1080,8 @@ class SuggestRolesAnswer:
     """Changes, such as rotations, before this time are not considered."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SuggestedChange:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SuggestedChange(BaseMessage):
     """The arguments of a call of `UnbindRole`, of `BindNarrowedRole` if there is a restriction, or else of `BindRole`."""
 
     unbind: bool = False
@@ -1000,8 +1102,8 @@ class SuggestedChange:
     """Whether the principal has this binding with other limits. Then set `replace`, and accept `wider-access`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UnusedRights:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UnusedRights(BaseMessage):
     """The key uses and changes that a binding permits, and of which there is no record in its scope."""
 
     binding: Binding | None = None
@@ -1010,8 +1112,10 @@ class UnusedRights:
     """The actions that the binding permits but that the principal has not used, such as \"Decrypt\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeptBinding:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeptBinding(BaseMessage):
+    """A message of the API."""
+
     binding: Binding | None = None
     """The role binding that the suggestion leaves unchanged."""
     cause: str = ""
@@ -1020,16 +1124,18 @@ class KeptBinding:
     """The cause as a sentence for people."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SuggestionWarning:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SuggestionWarning(BaseMessage):
+    """A message of the API."""
+
     cause: str = ""
     """For example \"young_binding\", or a cause of a `UsageGap`. Later releases may add causes."""
     description: str = ""
     """The warning as a sentence for people."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Allowance:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Allowance(BaseMessage):
     """What a grant or an access policy allows one principal to do with its key."""
 
     principal: str = ""
@@ -1044,8 +1150,8 @@ class Allowance:
     """Actions that the principal's roles must already permit on the key, or the call fails with `INVALID_ARGUMENT`. They are neither granted nor stored."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AccessPolicy:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AccessPolicy(BaseMessage):
     """A new access policy."""
 
     text: str = ""
@@ -1054,8 +1160,8 @@ class AccessPolicy:
     """At most 100. Each becomes a role binding, unless it would add to the rights of the caller."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AccessDocument:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AccessDocument(BaseMessage):
     """A stored grant or access policy. `ListKeyBindings` returns what it allows."""
 
     id: str = ""
@@ -1070,8 +1176,10 @@ class AccessDocument:
     """Whether it has any allowance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateGrantRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateGrantRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1088,8 +1196,10 @@ class CreateGrantRequest:
     """Optional. If a grant was created with this name and the same other fields, the call returns its ID and changes nothing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PutAccessPolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PutAccessPolicyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1098,8 +1208,10 @@ class PutAccessPolicyRequest:
     """Required. The new access policy."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AccessDocumentRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AccessDocumentRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1108,8 +1220,10 @@ class AccessDocumentRequest:
     """ID of the grant or the access policy."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AccessDocumentAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AccessDocumentAnswer(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the grant or the access policy."""
     log_index: int = 0
@@ -1118,8 +1232,10 @@ class AccessDocumentAnswer:
     """True if an earlier request has made this change."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListGrantsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListGrantsRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Optional key ID or alias. Requires the action ListAccess on the key, or GetKey if the key has no grant."""
     id: str = ""
@@ -1134,28 +1250,36 @@ class ListGrantsRequest:
     """The `next_cursor` of the previous page. Empty for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListGrantsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListGrantsAnswer(BaseMessage):
+    """A message of the API."""
+
     grants: list[AccessDocument] = dataclasses.field(default_factory=list)
     """One page of grants."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetAccessPolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetAccessPolicyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID or alias."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetAccessPolicyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetAccessPolicyAnswer(BaseMessage):
+    """A message of the API."""
+
     policy: AccessDocument | None = None
     """The access policy. Unset if the key has none."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Key:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Key(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the key, a UUID. It never changes."""
     aliases: list[str] = dataclasses.field(default_factory=list)
@@ -1236,8 +1360,8 @@ class Key:
     """The dates of each alias that `AddAlias` has created. An alias whose dates were not recorded is missing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AliasDates:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AliasDates(BaseMessage):
     """When an alias was created, and when it was last moved to another key."""
 
     created_at: datetime.datetime | None = None
@@ -1246,8 +1370,8 @@ class AliasDates:
     """When the alias last moved to another key. Equal to `created_at` if it has never moved."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitSettings:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitSettings(BaseMessage):
     """The settings that keys have in Vault's transit engine."""
 
     features: TransitFeatures | None = None
@@ -1268,8 +1392,8 @@ class TransitSettings:
     """Whether the key was imported, and the cluster has since generated a version of it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitFeatures:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitFeatures(BaseMessage):
     """The permanent properties of a transit key. Such a key also makes HMACs, an RSA key also encrypts, and it can be made exportable later."""
 
     derived: bool = False
@@ -1284,8 +1408,10 @@ class TransitFeatures:
     """Whether a derived cipher uses HMAC-SHA256 in counter mode instead of HKDF, as keys imported into OpenBao do."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class NewTransitKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class NewTransitKey(BaseMessage):
+    """A message of the API."""
+
     features: TransitFeatures | None = None
     """The permanent properties of the key."""
     first_version: int = 0
@@ -1294,8 +1420,8 @@ class NewTransitKey:
     """Whether Vault clients may download a backup of the key, if it is exportable."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitChange:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitChange(BaseMessage):
     """A partial update of `TransitSettings`. Unset fields keep their values."""
 
     deletion_allowed: bool | None = None
@@ -1310,8 +1436,10 @@ class TransitChange:
     """See `TransitSettings.min_decryption_version`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetKeyExpiryRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetKeyExpiryRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1320,8 +1448,10 @@ class SetKeyExpiryRequest:
     """The new expiry time. If unset, the key never expires."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetVersionLimitRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetVersionLimitRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1330,8 +1460,8 @@ class SetVersionLimitRequest:
     """The new limit, from the key's `version_count` to 10000."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Publication:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Publication(BaseMessage):
     """How the public keys of a signing key reach its verifiers."""
 
     publish_ahead_s: int = 0
@@ -1344,8 +1474,10 @@ class Publication:
     """When a newer version will replace `Key.signing_version`. Unset if the newest version signs."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetPublicationRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetPublicationRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1358,24 +1490,30 @@ class SetPublicationRequest:
     """For an RSA key: \"PS256\" (its default), \"PS384\", \"PS512\", \"RS256\", \"RS384\" or \"RS512\". Verifiers then refuse tokens of the former algorithm. Empty changes nothing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class JwksAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class JwksAnswer(BaseMessage):
+    """A message of the API."""
+
     jwks: str = ""
     """The JWK set as JSON text, newest version first. Each key has `kid` (`KEY_ID:VERSION`), `alg` and `use`."""
     key_id: str = ""
     """ID of the key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DescribeKeyPairRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DescribeKeyPairRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
     """The key version. Default: the key's `signing_version`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyPairAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyPairAnswer(BaseMessage):
+    """A message of the API."""
+
     key_id: str = ""
     """ID of the key."""
     version: int = 0
@@ -1400,8 +1538,10 @@ class KeyPairAnswer:
     """Whether the key has the label `created-with=pkcs11`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetCertificateRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetCertificateRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1416,8 +1556,10 @@ class SetCertificateRequest:
     """Lets the principal that created the key make the change with the action `CreateKey` instead of `UpdateKey`, if the key has the label `created-with=pkcs11`. Approval policies for either action apply."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TrimKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TrimKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1426,8 +1568,8 @@ class TrimKeyRequest:
     """The oldest version to keep."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Annotation:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Annotation(BaseMessage):
     """A short text that a client has stored on a key or an instance. Names and values have the limits of labels."""
 
     value: str = ""
@@ -1442,8 +1584,8 @@ class Annotation:
     """Name of the principal that last wrote the annotation."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PolicyExtras:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PolicyExtras(BaseMessage):
     """Changes that take effect together with the rest of a request, or not at all."""
 
     dual_auth: bool | None = None
@@ -1452,8 +1594,8 @@ class PolicyExtras:
     """Annotations to write."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyOptions:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyOptions(BaseMessage):
     """The less common settings of a new key."""
 
     more_aliases: list[str] = dataclasses.field(default_factory=list)
@@ -1472,8 +1614,8 @@ class KeyOptions:
     """How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UsageLimit:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UsageLimit(BaseMessage):
     """Limits the number of encryptions, signatures or MACs per key version. Data key generation and rewraps count; decryptions do not."""
 
     uses: int = 0
@@ -1484,8 +1626,8 @@ class UsageLimit:
     """In a change: makes a key that refuses at its limit rotate instead. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Backup:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Backup(BaseMessage):
     """A scheduled backup. See `Operator.ScheduleBackups`."""
 
     node: int = 0
@@ -1496,8 +1638,8 @@ class Backup:
     """The backup includes all changes up to this time."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Rotation:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Rotation(BaseMessage):
     """A key's rotation schedule."""
 
     every_s: int = 0
@@ -1508,8 +1650,10 @@ class Rotation:
     """False if scheduled rotation has stopped at the version limit. It resumes when the key has room for a version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Deletion:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Deletion(BaseMessage):
+    """A message of the API."""
+
     requested_at: datetime.datetime | None = None
     """When the deletion was requested."""
     requested_by: str = ""
@@ -1530,8 +1674,8 @@ class Deletion:
     """True after the cluster was restored from a backup. The key is neither erased nor purged until `ConfirmRestore` is called, so those times are unset."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Registration:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Registration(BaseMessage):
     """A resource that a key protects."""
 
     resource: str = ""
@@ -1548,8 +1692,8 @@ class Registration:
     """Name of the principal that registered the resource."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeletionPolicy:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeletionPolicy(BaseMessage):
     """The lifecycle rules of a key. Durations are in seconds."""
 
     preset: str = ""
@@ -1586,8 +1730,8 @@ class DeletionPolicy:
     """Whether roles cannot be granted on the key while it is pending deletion."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PolicyChange:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PolicyChange(BaseMessage):
     """A partial update of a `DeletionPolicy`. Unset fields keep their values."""
 
     preset: str = ""
@@ -1624,8 +1768,10 @@ class PolicyChange:
     """See `DeletionPolicy.lock_grants`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyVersion:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyVersion(BaseMessage):
+    """A message of the API."""
+
     version: int = 0
     """The version number. Each rotation adds one."""
     enabled: bool = False
@@ -1644,8 +1790,10 @@ class KeyVersion:
     """When the version's certificate expires. Unset if it has none. See `SetCertificate`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     alias: str = ""
@@ -1668,8 +1816,8 @@ class CreateKeyRequest:
     """Less common settings, such as further aliases and the version limit."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ImportKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ImportKeyRequest(BaseMessage):
     """The fields of `CreateKeyRequest`, plus the key material. Imported keys have no rotation schedule."""
 
     request_id: str = ""
@@ -1710,8 +1858,8 @@ class ImportKeyRequest:
     """Rejects material whose `KeyAnswer.check_value` does not begin with these 6 to 10 hexadecimal digits. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ImportPublicKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ImportPublicKeyRequest(BaseMessage):
     """The fields have the meaning that they have in `ImportKeyRequest`."""
 
     request_id: str = ""
@@ -1742,8 +1890,10 @@ class ImportPublicKeyRequest:
     """With `into`: the number that the new version must get."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CheckKeyChangesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CheckKeyChangesRequest(BaseMessage):
+    """A message of the API."""
+
     changes: list[KeyChange] = dataclasses.field(default_factory=list)
     """At most 100 changes. Each sees the effects of the earlier ones, and names a key that they create by its alias."""
     key: str = ""
@@ -1752,8 +1902,8 @@ class CheckKeyChangesRequest:
     """The actions that the caller must have on `key`, for example \"Encrypt\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyChange:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyChange(BaseMessage):
     """The request of the call with the same name."""
 
     import_key: ImportKeyRequest | None = None
@@ -1766,13 +1916,15 @@ class KeyChange:
     """The request of `SetKeyPolicy`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CheckKeyChangesAnswer:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CheckKeyChangesAnswer(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class WrappedMaterial:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class WrappedMaterial(BaseMessage):
+    """A message of the API."""
+
     params: str = ""
     """ID of the import parameters. Default: all of the instance's unexpired parameters are tried."""
     scheme: ImportScheme = ImportScheme.default()
@@ -1787,8 +1939,10 @@ class WrappedMaterial:
     """The hash of RSA-OAEP, in place of the scheme's SHA-256: `sha1`, `sha256`, `sha384` or `sha512`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateImportParamsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateImportParamsRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     valid_s: int = 0
@@ -1797,14 +1951,18 @@ class CreateImportParamsRequest:
     """How many times `GetImportParams` may return the parameters, 1 to 500. 0 means no limit."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetImportParamsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetImportParamsRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ImportParamsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ImportParamsAnswer(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the import parameters, for `WrappedMaterial.params`."""
     public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -1823,8 +1981,10 @@ class ImportParamsAnswer:
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetVersionEnabledRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetVersionEnabledRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1835,8 +1995,10 @@ class SetVersionEnabledRequest:
     """True to enable the version, and false to disable it. Requires feature level 15."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeleteKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeleteKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1851,8 +2013,10 @@ class DeleteKeyRequest:
     """Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReplaceKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReplaceKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1861,8 +2025,10 @@ class ReplaceKeyRequest:
     """ID of the key that takes its place, which must be usable and in the same instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AliasRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AliasRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1875,8 +2041,10 @@ class AliasRequest:
     """For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetKeyPolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetKeyPolicyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1893,8 +2061,10 @@ class SetKeyPolicyRequest:
     """Changes to the key's settings for Vault's transit engine."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RegisterResourceRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RegisterResourceRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1909,8 +2079,10 @@ class RegisterResourceRequest:
     """Whether omitted settings take their defaults, instead of keeping their present values. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UnregisterResourceRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UnregisterResourceRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -1919,8 +2091,10 @@ class UnregisterResourceRequest:
     """The resource, exactly as it was registered."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class HistoryEntry:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class HistoryEntry(BaseMessage):
+    """A message of the API."""
+
     at: datetime.datetime | None = None
     """When the command ran."""
     principal: str = ""
@@ -1941,8 +2115,10 @@ class HistoryEntry:
     """Names of the principals that approved the command."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class HistoryAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class HistoryAnswer(BaseMessage):
+    """A message of the API."""
+
     entries: list[HistoryEntry] = dataclasses.field(default_factory=list)
     """The entries of the history, oldest first."""
     log_index: int = 0
@@ -1953,8 +2129,10 @@ class HistoryAnswer:
     """The key's current aliases."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UsageAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UsageAnswer(BaseMessage):
+    """A message of the API."""
+
     last_used_at: datetime.datetime | None = None
     """When the key was last used. Unset if no use was counted."""
     days: list[DayUsage] = dataclasses.field(default_factory=list)
@@ -1969,8 +2147,8 @@ class UsageAnswer:
     """Who may hold the key, however long ago they fetched it. It does not name the object."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UsageGap:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UsageGap(BaseMessage):
     """A period in which some uses of a key may be missing from its counts. The audit log has them."""
 
     cause: str = ""
@@ -1983,8 +2161,8 @@ class UsageGap:
     """The period and its cause as a sentence for people."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DayUsage:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DayUsage(BaseMessage):
     """How often one principal performed one operation with one key version on one day."""
 
     date: str = ""
@@ -1999,8 +2177,8 @@ class DayUsage:
     """The number of uses."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RecentUse:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RecentUse(BaseMessage):
     """How often one principal performed one operation with a key in the last 30 days."""
 
     principal: str = ""
@@ -2013,8 +2191,10 @@ class RecentUse:
     """The number of uses."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ImpactAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ImpactAnswer(BaseMessage):
+    """A message of the API."""
+
     key_id: str = ""
     """ID of the key."""
     registrations: list[Registration] = dataclasses.field(default_factory=list)
@@ -2041,8 +2221,8 @@ class ImpactAnswer:
     """Who may hold the key, however long ago they fetched it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyHolders:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyHolders(BaseMessage):
     """Who may hold a key, or a data key under it. Such a client needs the key when it starts, and may then be silent for years. Empty lists do not prove that the key is unused."""
 
     clients: list[str] = dataclasses.field(default_factory=list)
@@ -2053,8 +2233,8 @@ class KeyHolders:
     """What the recent uses do not show, as sentences for people."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class LastFetch:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class LastFetch(BaseMessage):
     """The last time that a principal exported a key, or may have wrapped or unwrapped a data key with it."""
 
     principal: str = ""
@@ -2065,16 +2245,20 @@ class LastFetch:
     """When the principal last performed the operation."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
     """Key ID (UUID) or alias."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UpdateKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UpdateKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -2089,8 +2273,8 @@ class UpdateKeyRequest:
     """If set, moves the key to this key ring."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ConfigureKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ConfigureKeyRequest(BaseMessage):
     """The request of `ConfigureKey`. A field that is unset, false or empty changes nothing."""
 
     request_id: str = ""
@@ -2137,14 +2321,18 @@ class ConfigureKeyRequest:
     """Deletes the versions below this one, as `TrimKey` does, after raising the key's minimum versions as far as necessary. The versions are erased after the deletion windows that the key had before this call."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeysRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeysRequest(BaseMessage):
+    """A message of the API."""
+
     states: list[KeyState] = dataclasses.field(default_factory=list)
     """Return only keys in these states. Default: all states except Destroyed."""
     limit: int = 0
@@ -2169,22 +2357,28 @@ class ListKeysRequest:
     """About how many keys the node reads for the page, and again for `total`. Default and maximum: 5000. A caller who may list only a part of the instance always gets the default. Requires feature level 15."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListUpcomingRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListUpcomingRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Maximum number of keys, 1 to 1000. Default: 100."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListUpcomingAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListUpcomingAnswer(BaseMessage):
+    """A message of the API."""
+
     keys: list[Key] = dataclasses.field(default_factory=list)
     """The keys, in the order of their next scheduled change."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeysAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeysAnswer(BaseMessage):
+    """A message of the API."""
+
     keys: list[Key] = dataclasses.field(default_factory=list)
     """One page of keys."""
     next_cursor: str = ""
@@ -2197,8 +2391,10 @@ class ListKeysAnswer:
     """True if counting has stopped at `scan_limit`, so that more than `total` keys may match. The total of a whole instance is always exact if `states` is the only filter."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyAnswer(BaseMessage):
+    """A message of the API."""
+
     key: Key | None = None
     """The key, including any change that the call has made. Unset if the key was purged."""
     log_index: int = 0
@@ -2213,16 +2409,20 @@ class KeyAnswer:
     """After `ImportKey` of an AES key's raw bytes: their key check value, which is the first 5 bytes of the AES-CMAC of 16 zero bytes, in hexadecimal. The cluster does not store it, so the replayed response to a wrapped import has none."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetErasureRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetErasureRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """ID of a purged key, or ID or alias of a key whose restore window has ended. For any other key, the response is the latest erasure of its trimmed versions, so check `Erasure.kind`."""
     wrapping_key: int = 0
     """Instead of `key`: the generation of a retired wrapping key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ErasureAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ErasureAnswer(BaseMessage):
+    """A message of the API."""
+
     erasure: Erasure | None = None
     """What was erased, and the receipts of the nodes."""
     statement: SignedText | None = None
@@ -2231,8 +2431,8 @@ class ErasureAnswer:
     """What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond is missing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ErasurePass:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ErasurePass(BaseMessage):
     """The progress of the pass in which a node erases its files, as the node reports it."""
 
     node: int = 0
@@ -2251,8 +2451,8 @@ class ErasurePass:
     """Seconds since the pass last advanced. 0 if no pass is running."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Erasure:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Erasure(BaseMessage):
     """The removal of secret data from the state, which every node repeats in its files."""
 
     kind: str = ""
@@ -2285,8 +2485,8 @@ class Erasure:
     """The former disks that have no receipt, but that two people have stated to be destroyed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ErasureReceipt:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ErasureReceipt(BaseMessage):
     """A node's statement that its files hold nothing more of the erasures up to a log index."""
 
     node: int = 0
@@ -2303,16 +2503,20 @@ class ErasureReceipt:
     """The fields above, as the node has signed them."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeptFile:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeptFile(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the file."""
     expires_at: datetime.datetime | None = None
     """When the backup schedule will delete the file. Unset if nothing will."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignedText:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignedText(BaseMessage):
+    """A message of the API."""
+
     text: str = ""
     """The statement that was signed."""
     node_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -2321,16 +2525,20 @@ class SignedText:
     """The Ed25519 signature over the UTF-8 bytes of `text`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListErasuresRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListErasuresRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. Default: 100."""
     cursor: int | None = None
     """The `next_cursor` of the previous page. Unset for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListErasuresAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListErasuresAnswer(BaseMessage):
+    """A message of the API."""
+
     erasures: list[Erasure] = dataclasses.field(default_factory=list)
     """One page of erasures, newest first."""
     next_cursor: int | None = None
@@ -2341,16 +2549,20 @@ class ListErasuresAnswer:
     """As in `ErasureAnswer`, for the erasures of this page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class NodeKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class NodeKey(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the node."""
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """An Ed25519 public key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetCacheAgeRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetCacheAgeRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -2359,8 +2571,10 @@ class SetCacheAgeRequest:
     """For how many seconds a client that has lost contact with the cluster may go on using a cached branch key, at most 86400. 0 forbids caching."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetMessageFormatRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetMessageFormatRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -2369,8 +2583,8 @@ class SetMessageFormatRequest:
     """The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups. Select it only if the SDK of every reader supports it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CacheHolder:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CacheHolder(BaseMessage):
     """The clients of one principal at one address that cache branch keys of a key."""
 
     principal: str = ""
@@ -2383,8 +2597,8 @@ class CacheHolder:
     """When their branch keys expire, if they hear nothing more from the cluster."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class StoredObject:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class StoredObject(BaseMessage):
     """A secret whose bytes never change, with its attributes and its status."""
 
     key_id: str = ""
@@ -2435,8 +2649,8 @@ class StoredObject:
     """The identifier of the object that replaces this one, from the attribute `Link`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectDates:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectDates(BaseMessage):
     """The dates that limit the use of an object. None of them stops an export."""
 
     process_from: datetime.datetime | None = None
@@ -2447,8 +2661,8 @@ class ObjectDates:
     """From when the object counts as revoked: KMIP's Deactivation Date."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectReplacement:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectReplacement(BaseMessage):
     """Replaces an object by a generated one, as KMIP's ReKey does. The new object takes over the attribute `Name`, and the dates that the request does not set. Both get an attribute `Link` to the other."""
 
     key: str = ""
@@ -2459,8 +2673,8 @@ class ObjectReplacement:
     """Activates the new object after this many seconds, and moves the other dates along with the activation."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectAttribute:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectAttribute(BaseMessage):
     """One value of an attribute. Attributes are stored unencrypted. An object has at most 64 values, with 16 KiB in all."""
 
     name: str = ""
@@ -2485,8 +2699,8 @@ class ObjectAttribute:
     """In a response, the value as text for people."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectRevocation:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectRevocation(BaseMessage):
     """Why an object is revoked."""
 
     code: int = 0
@@ -2497,8 +2711,10 @@ class ObjectRevocation:
     """Set if others may know the bytes, to the time since when."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateObjectRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateObjectRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ring: str = ""
@@ -2531,8 +2747,10 @@ class CreateObjectRequest:
     """With `completes`, the values of the private key's attribute `Name`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ImportObjectRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ImportObjectRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     identifier: str = ""
@@ -2553,8 +2771,10 @@ class ImportObjectRequest:
     """Makes all checks, but neither imports the object nor requests an approval."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UpdateObjectRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UpdateObjectRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
@@ -2585,8 +2805,8 @@ class UpdateObjectRequest:
     """Takes a name from another object in one step. Both objects must be visible and in the same key ring."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectNameMove:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectNameMove(BaseMessage):
     """A name that an object takes from another one."""
 
     name: str = ""
@@ -2595,8 +2815,10 @@ class ObjectNameMove:
     """Key ID (UUID) or alias of the object that has the name. The caller needs `UpdateKey` on it too."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class LocateObjectsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class LocateObjectsRequest(BaseMessage):
+    """A message of the API."""
+
     ring: str = ""
     """Name or ID of the key ring, on which the caller needs `ListKeys`. The default is the caller's home ring."""
     attributes: list[ObjectAttribute] = dataclasses.field(default_factory=list)
@@ -2607,16 +2829,18 @@ class LocateObjectsRequest:
     """The `next_cursor` of the previous page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class LocateObjectsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class LocateObjectsAnswer(BaseMessage):
+    """A message of the API."""
+
     objects: list[StoredObject] = dataclasses.field(default_factory=list)
     """The objects. A page can be short or empty although more follow."""
     next_cursor: str = ""
     """The cursor of the next page; empty on the last one."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DestroyedDisk:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DestroyedDisk(BaseMessage):
     """The statement that the former disks of a node were destroyed. No node can confirm it."""
 
     node: int = 0
@@ -2627,8 +2851,10 @@ class DestroyedDisk:
     """The names of the people who made it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Instance:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Instance(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the instance, a UUID."""
     name: str = ""
@@ -2655,8 +2881,8 @@ class Instance:
     """The starts of the logins that the instance's team may link to its services."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InstanceRules:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InstanceRules(BaseMessage):
     """The rules of an instance. In a request, unset fields keep their values."""
 
     rotate_every_s: int | None = None
@@ -2671,8 +2897,8 @@ class InstanceRules:
     """Whether keys can be used and managed only from private, link-local and loopback addresses."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyAdmission:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyAdmission(BaseMessage):
     """The ways of getting a key that an instance forbids."""
 
     no_generated_keys: bool = False
@@ -2687,14 +2913,16 @@ class KeyAdmission:
     """Forbids importing unwrapped material, both for new keys and for new versions. Material must be wrapped under import parameters."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Networks:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Networks(BaseMessage):
+    """A message of the API."""
+
     allowed: list[str] = dataclasses.field(default_factory=list)
     """Up to 1000 addresses, or networks such as \"10.0.0.0/8\". Empty allows all."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Quota:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Quota(BaseMessage):
     """Resource limits of an instance."""
 
     keys: int = 0
@@ -2703,8 +2931,8 @@ class Quota:
     """Maximum number of requests per second that each node serves for the instance and its keys. 0 means no limit."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Closing:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Closing(BaseMessage):
     """Details of a closed instance."""
 
     closed_at: datetime.datetime | None = None
@@ -2717,8 +2945,10 @@ class Closing:
     """True after the cluster was restored from a backup. The instance can be reopened after `ends_at`, and is not purged before `ConfirmRestore` sets a new deadline."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class StateCount:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class StateCount(BaseMessage):
+    """A message of the API."""
+
     state: KeyState = KeyState.default()
     """The state that is counted."""
     keys: int = 0
@@ -2727,8 +2957,10 @@ class StateCount:
     """The number of versions that those keys have."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateInstanceRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateInstanceRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
@@ -2739,50 +2971,64 @@ class CreateInstanceRequest:
     """Short texts to store on the instance, by name. Names and values have the limits of labels."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InstanceRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InstanceRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
     """Name or ID of the instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetInstanceRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetInstanceRequest(BaseMessage):
+    """A message of the API."""
+
     instance: str = ""
     """Name or ID of the instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListInstanceSummariesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListInstanceSummariesRequest(BaseMessage):
+    """A message of the API."""
+
     selected_only: bool = False
     """Return only the instance that the call selects, and fail if the caller has no role in it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListInstanceSummariesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListInstanceSummariesAnswer(BaseMessage):
+    """A message of the API."""
+
     summaries: list[InstanceSummary] = dataclasses.field(default_factory=list)
     """The instances, sorted by name."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InstanceSummary:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InstanceSummary(BaseMessage):
+    """A message of the API."""
+
     instance: Instance | None = None
     """Has only the ID, the name, and the values of the annotations whose names start with `transit.`."""
     has_only_key_roles: bool = False
     """Whether each of the caller's roles in the instance is bound on a single key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListInstancesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListInstancesRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
     cursor: int | None = None
     """The `next_cursor` of the previous page. Unset for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListInstancesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListInstancesAnswer(BaseMessage):
+    """A message of the API."""
+
     instances: list[Instance] = dataclasses.field(default_factory=list)
     """One page of instances, sorted by name."""
     log_index: int = 0
@@ -2791,8 +3037,10 @@ class ListInstancesAnswer:
     """The `cursor` for the next page. Unset on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetInstancePolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetInstancePolicyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
@@ -2809,8 +3057,10 @@ class SetInstancePolicyRequest:
     """Lifts the prohibitions that `rules.admission` omits, which otherwise stay. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetQuotaRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetQuotaRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
@@ -2821,8 +3071,10 @@ class SetQuotaRequest:
     """See `Quota.calls_per_second`. If unset, the limit is unchanged."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InstanceAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InstanceAnswer(BaseMessage):
+    """A message of the API."""
+
     instance: Instance | None = None
     """The instance, including any change that the call has made."""
     log_index: int = 0
@@ -2831,8 +3083,10 @@ class InstanceAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeletedAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeletedAnswer(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the deleted instance or key ring."""
     log_index: int = 0
@@ -2841,8 +3095,8 @@ class DeletedAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyDefaults:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyDefaults(BaseMessage):
     """The settings that a new key gets from its key ring, where they fit its kind. In a request, an unset field stays as it is."""
 
     algorithm: str | None = None
@@ -2855,8 +3109,10 @@ class KeyDefaults:
     """The format of local messages, 1 or 2."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetKeyRingDefaultsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetKeyRingDefaultsRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ring: str = ""
@@ -2865,8 +3121,10 @@ class SetKeyRingDefaultsRequest:
     """The defaults to change."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyRing:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyRing(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the key ring, a UUID."""
     name: str = ""
@@ -2883,16 +3141,20 @@ class KeyRing:
     """The settings of the key ring's new keys. Unset if none were ever set."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyRingRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyRingRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
     """Name of the key ring: 2 to 100 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeleteKeyRingRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeleteKeyRingRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ring: str = ""
@@ -2901,8 +3163,10 @@ class DeleteKeyRingRequest:
     """Deletes the key ring even if it contains destroyed keys. They move to the key ring `default`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyRingAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyRingAnswer(BaseMessage):
+    """A message of the API."""
+
     ring: KeyRing | None = None
     """The new key ring."""
     log_index: int = 0
@@ -2911,16 +3175,20 @@ class KeyRingAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeyRingsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeyRingsRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
     cursor: int | None = None
     """The `next_cursor` of the previous page. Unset for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeyRingsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeyRingsAnswer(BaseMessage):
+    """A message of the API."""
+
     rings: list[KeyRing] = dataclasses.field(default_factory=list)
     """One page of key rings, sorted by name."""
     log_index: int = 0
@@ -2929,21 +3197,25 @@ class ListKeyRingsAnswer:
     """The `cursor` for the next page. Unset on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetDeletionFloorRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetDeletionFloorRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     floor_s: int = 0
     """The new deletion floor, in seconds."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetDeletionFloorRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetDeletionFloorRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeletionFloorAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeletionFloorAnswer(BaseMessage):
+    """A message of the API."""
+
     floor_s: int = 0
     """The deletion floor, in seconds."""
     log_index: int = 0
@@ -2952,14 +3224,16 @@ class DeletionFloorAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class WatchKeysRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class WatchKeysRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[CachedUse] = dataclasses.field(default_factory=list)
     """1 to 1000 uses for which the client has cached branch keys. They fit into a request if their associated data is at most 256 KiB in total. A client with more uses keeps several streams open at once. It adds a use by reopening one stream that has room, and reopens a stream at most twice a second."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CachedUse:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CachedUse(BaseMessage):
     """What a client must stay allowed to do in order to keep a branch key. `GetBranchKeys` returns it, and the client passes it on unchanged and reads only `key` and `key_id`. Branch keys with equal uses share one item and one expiry time. For `GenerateBranchKey` and `DecryptBranchKey`, the client fills in all fields but `basis` itself. A stream can have both kinds."""
 
     key: str = ""
@@ -2978,8 +3252,10 @@ class CachedUse:
     """Opaque, and not secret: the permissions and key versions on which the branch keys depend. Leave it out of JSON if it is empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class WatchKeysAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class WatchKeysAnswer(BaseMessage):
+    """A message of the API."""
+
     checked_after_ms: int = 0
     """The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was sent, so that a response that has waited in a buffer does not count as recent."""
     max_cache_age_s: list[int] = dataclasses.field(default_factory=list)
@@ -2990,8 +3266,10 @@ class WatchKeysAnswer:
     """The positions, from 0, of the items that this response withdraws only because the key's versions or message format have changed, its alias has moved, or the node had no time to check them. The client fetches their branch keys again in the background, except with `UNWRAP`, which would make old versions look used. It repeats a call or an item that finds the cluster unavailable or is rate limited, until the client is closed, and gives up after any other refusal. After such a failure, or a limit on a stream, it first pauses for a second, which doubles up to 30 seconds while failures recur."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EncryptRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EncryptRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3004,8 +3282,10 @@ class EncryptRequest:
     """The key version, to search for rows from before a rotation. Only a key with the deterministic cipher `aes-256-siv` accepts it. Default: the primary version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EncryptAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EncryptAnswer(BaseMessage):
+    """A message of the API."""
+
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The ciphertext, in binary. Its text form is `conclave:v1:` followed by unpadded base64url."""
     key_id: str = ""
@@ -3016,8 +3296,10 @@ class EncryptAnswer:
     """True if a key derived from `context` was used."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecryptRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecryptRequest(BaseMessage):
+    """A message of the API."""
+
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The ciphertext. In JSON, either base64 or the command line's `conclave:v1:…` text form."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3028,8 +3310,10 @@ class DecryptRequest:
     """The context that was used for encryption."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecryptAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecryptAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The decrypted data."""
     key_id: str = ""
@@ -3040,8 +3324,10 @@ class DecryptAnswer:
     """The key's current primary version. If it differs from `version`, use `Rewrap` to update the ciphertext."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RewrapRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RewrapRequest(BaseMessage):
+    """A message of the API."""
+
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The ciphertext. In JSON, either base64 or the command line's `conclave:v1:…` text form."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3052,8 +3338,10 @@ class RewrapRequest:
     """The context that was used for encryption."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RewrapAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RewrapAnswer(BaseMessage):
+    """A message of the API."""
+
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The new ciphertext, in binary."""
     key_id: str = ""
@@ -3064,16 +3352,20 @@ class RewrapAnswer:
     """The key version of the original ciphertext."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ExportKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ExportKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
     """The key version. Default: the newest version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ExportKeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ExportKeyAnswer(BaseMessage):
+    """A message of the API."""
+
     material: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The raw key or, for a key pair, the private key as PKCS #8 in DER."""
     key_id: str = ""
@@ -3084,8 +3376,10 @@ class ExportKeyAnswer:
     """For example \"aes-256-gcm-siv\", or \"secret\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GenerateDataKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GenerateDataKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """ID (UUID) or alias of the key that encrypts the data key."""
     bytes: int = 0
@@ -3096,8 +3390,10 @@ class GenerateDataKeyRequest:
     """See `EncryptRequest.context`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GenerateDataKeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GenerateDataKeyAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The data key. Use it, then discard it; store only `wrapped`."""
     wrapped: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3110,60 +3406,78 @@ class GenerateDataKeyAnswer:
     """True if a key derived from `context` was used."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RandomRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RandomRequest(BaseMessage):
+    """A message of the API."""
+
     bytes: int = 0
     """Number of bytes, 1 to 1024. Default: 32."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RandomAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RandomAnswer(BaseMessage):
+    """A message of the API."""
+
     bytes: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The random bytes."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchEncryptRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchEncryptRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[EncryptRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchEncryptAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchEncryptAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[EncryptResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EncryptResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EncryptResult(BaseMessage):
+    """A message of the API."""
+
     done: EncryptAnswer | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchDecryptRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchDecryptRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[DecryptRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchDecryptAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchDecryptAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[DecryptResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecryptResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecryptResult(BaseMessage):
+    """A message of the API."""
+
     done: DecryptAnswer | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     message: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3182,8 +3496,10 @@ class SignRequest:
     """The length of the salt in bytes, for RSA-PSS. Default: the length of the digest."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignAnswer(BaseMessage):
+    """A message of the API."""
+
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The signature. For ECDSA it is in DER, as OpenSSL verifies it, unless `jws` is set."""
     key_id: str = ""
@@ -3200,8 +3516,10 @@ class SignAnswer:
     """The length of the salt in bytes, if the request chose one."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignJwtRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignJwtRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     claims: str = ""
@@ -3212,8 +3530,10 @@ class SignJwtRequest:
     """The header parameter `typ`, such as \"at+jwt\". Default: \"JWT\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignJwtAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignJwtAnswer(BaseMessage):
+    """A message of the API."""
+
     jwt: str = dataclasses.field(default="", repr=False)
     """The token, in the compact serialization."""
     key_id: str = ""
@@ -3224,8 +3544,10 @@ class SignJwtAnswer:
     """The header parameter `alg`, such as \"ES256\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CreateCsrRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CreateCsrRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
@@ -3238,8 +3560,10 @@ class CreateCsrRequest:
     """A request of any other key, in PEM or DER, whose subject and extensions are copied. It cannot be combined with `subject` or `alternative_names`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CsrAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CsrAnswer(BaseMessage):
+    """A message of the API."""
+
     pem: str = ""
     """The request, in PEM."""
     key_id: str = ""
@@ -3250,8 +3574,10 @@ class CsrAnswer:
     """The key's algorithm, for example \"ecdsa-p256\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class VerifyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class VerifyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     message: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3272,8 +3598,10 @@ class VerifyRequest:
     """Accept only RSA-PSS with a salt of this many bytes. Default: the length of the digest, or the longest salt."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class VerifyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class VerifyAnswer(BaseMessage):
+    """A message of the API."""
+
     valid: bool = False
     """True if the signature or MAC matches. Always check this field, because a mismatch is not an error."""
     key_id: str = ""
@@ -3287,8 +3615,10 @@ class VerifyAnswer:
         return self.valid
 
 
-@dataclasses.dataclass(kw_only=True)
-class MacRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class MacRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     message: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3297,8 +3627,10 @@ class MacRequest:
     """The key version. Default: the primary version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class MacAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class MacAnswer(BaseMessage):
+    """A message of the API."""
+
     mac: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The message authentication code."""
     key_id: str = ""
@@ -3307,16 +3639,20 @@ class MacAnswer:
     """The key version that made the MAC."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetPublicKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetPublicKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
     """The key version. Default: the key's `signing_version`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PublicKeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PublicKeyAnswer(BaseMessage):
+    """A message of the API."""
+
     der: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The public key as a SubjectPublicKeyInfo, in DER."""
     key_id: str = ""
@@ -3333,8 +3669,10 @@ class PublicKeyAnswer:
     """A line for `authorized_keys`. Empty unless OpenSSH signs with the algorithm."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecryptAsymmetricRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecryptAsymmetricRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3349,8 +3687,10 @@ class DecryptAsymmetricRequest:
     """If `version` does not decrypt the ciphertext, also tries the usable ones among the key's newest 100 versions. That is still one use of the key, with one approval and one audit record."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeriveSharedSecretRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeriveSharedSecretRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     peer_public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3359,8 +3699,10 @@ class DeriveSharedSecretRequest:
     """The key version. Default: the primary version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecapsulateRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecapsulateRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3369,8 +3711,10 @@ class DecapsulateRequest:
     """The key version. Default: the primary version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SecretAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SecretAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The plaintext or the shared secret."""
     key_id: str = ""
@@ -3379,14 +3723,18 @@ class SecretAnswer:
     """The version that was used."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EncapsulateRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EncapsulateRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EncapsulateAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EncapsulateAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The shared secret. Use it, then discard it; store `ciphertext` and `version`."""
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3397,8 +3745,10 @@ class EncapsulateAnswer:
     """The key version that `Decapsulate` must use."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GenerateDataKeyPairRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GenerateDataKeyPairRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """ID (UUID) or alias of the key that encrypts the private key."""
     algorithm: str = ""
@@ -3409,8 +3759,10 @@ class GenerateDataKeyPairRequest:
     """See `EncryptRequest.context`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GenerateDataKeyPairAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GenerateDataKeyPairAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The private key, as PKCS #8 in DER. Use it, then discard it."""
     wrapped: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3425,68 +3777,86 @@ class GenerateDataKeyPairAnswer:
     """The same as `public_key`, in PEM."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchSignRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchSignRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[SignRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchSignAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchSignAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[SignResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SignResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SignResult(BaseMessage):
+    """A message of the API."""
+
     done: SignAnswer | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchVerifyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchVerifyRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[VerifyRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchVerifyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchVerifyAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[VerifyResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class VerifyResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class VerifyResult(BaseMessage):
+    """A message of the API."""
+
     done: VerifyAnswer | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchMacRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchMacRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[MacRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchMacAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchMacAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[MacResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class MacResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class MacResult(BaseMessage):
+    """A message of the API."""
+
     done: MacAnswer | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ItemRefusal:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ItemRefusal(BaseMessage):
     """The error for one batch item, with the same content as the error of a single call."""
 
     reason: str = ""
@@ -3499,8 +3869,10 @@ class ItemRefusal:
     """Machine-readable details."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     operation: TransitOperation = TransitOperation.default()
@@ -3519,8 +3891,10 @@ class TransitRequest:
     """Whether an ECDSA signature is r and s side by side, not DER."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitItem:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitItem(BaseMessage):
+    """A message of the API."""
+
     version: int = 0
     """The key version. Default: the primary version, or the signing version for a signature."""
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3535,22 +3909,28 @@ class TransitItem:
     """The length of a data key, 16 to 64. Default: 32."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[TransitResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitResult(BaseMessage):
+    """A message of the API."""
+
     done: TransitOutput | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitOutput:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitOutput(BaseMessage):
+    """A message of the API."""
+
     version: int = 0
     """The key version that was used."""
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3568,28 +3948,36 @@ class TransitOutput:
         return self.valid
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchRewrapRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchRewrapRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[RewrapRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BatchRewrapAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BatchRewrapAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[RewrapResult] = dataclasses.field(default_factory=list)
     """One result per item, in request order."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RewrapResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RewrapResult(BaseMessage):
+    """A message of the API."""
+
     done: RewrapAnswer | None = None
     """Set if the item succeeded."""
     refused: ItemRefusal | None = None
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GenerateBranchKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GenerateBranchKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3598,8 +3986,10 @@ class GenerateBranchKeyRequest:
     """See `EncryptRequest.context`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BranchKeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BranchKeyAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The branch key, 32 bytes."""
     wrapped: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3614,14 +4004,18 @@ class BranchKeyAnswer:
     """A number that rises whenever the cluster is sealed. Pass it to `WatchKeys`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ExportObjectRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ExportObjectRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ExportObjectAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ExportObjectAnswer(BaseMessage):
+    """A message of the API."""
+
     material: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The object's bytes."""
     fixed_attributes: dict[str, str] = dataclasses.field(default_factory=dict)
@@ -3630,8 +4024,10 @@ class ExportObjectAnswer:
     """The key ID (UUID)."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectCipherRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectCipherRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     mode: CipherMode = CipherMode.default()
@@ -3644,22 +4040,28 @@ class ObjectCipherRequest:
     """For GCM, data that is authenticated but not encrypted. It meets no context condition of a role binding."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ObjectCipherAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ObjectCipherAnswer(BaseMessage):
+    """A message of the API."""
+
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The ciphertext or the plaintext."""
     iv: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The IV."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetBranchKeysRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetBranchKeysRequest(BaseMessage):
+    """A message of the API."""
+
     items: list[BranchKeyRequest] = dataclasses.field(default_factory=list)
     """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BranchKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BranchKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3672,14 +4074,18 @@ class BranchKeyRequest:
     """The 86 bytes of a message's wrapped branch key. Only for `BRANCH_KEY_PURPOSE_UNWRAP`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetBranchKeysAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetBranchKeysAnswer(BaseMessage):
+    """A message of the API."""
+
     results: list[BranchKeyResult] = dataclasses.field(default_factory=list)
     """The results of the first items, in request order, and at least one. The node stops before the response becomes too large. Send the remaining items again."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BranchKeyResult:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BranchKeyResult(BaseMessage):
+    """A message of the API."""
+
     wrapped: WrappedBranchKey | None = None
     """A branch key of format 1."""
     derived: DerivedBranchKeys | None = None
@@ -3690,8 +4096,8 @@ class BranchKeyResult:
     """Set if the item failed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class WrappedBranchKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class WrappedBranchKey(BaseMessage):
     """A random branch key, which each message of format 1 carries in encrypted form."""
 
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3712,8 +4118,8 @@ class WrappedBranchKey:
     """See `DerivedBranchKeys.reencrypt_after_ms`. Set only for a new branch key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DerivedBranchKeys:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DerivedBranchKeys(BaseMessage):
     """The branch keys of format 2 for one key, context and associated data. They both encrypt and decrypt."""
 
     key_id: str = ""
@@ -3732,8 +4138,10 @@ class DerivedBranchKeys:
     """The milliseconds after the arrival of this response from which every client, even one that is cut off, encrypts and indexes under the primary version. A re-encryption that begins earlier can miss rows."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DerivedBranchKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DerivedBranchKey(BaseMessage):
+    """A message of the API."""
+
     version: int = 0
     """The key version."""
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3742,8 +4150,8 @@ class DerivedBranchKey:
     """The milliseconds after the arrival of this response from which a writer may index under this version. A writer uses the newest version whose time has come. At least one version has 0."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UseMessageKeys:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UseMessageKeys(BaseMessage):
     """The reason why a caller gets no branch key."""
 
     key_id: str = ""
@@ -3752,8 +4160,10 @@ class UseMessageKeys:
     """A human-readable description of the cause."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GenerateMessageKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GenerateMessageKeyRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3762,8 +4172,10 @@ class GenerateMessageKeyRequest:
     """See `EncryptRequest.context`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecryptMessageKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecryptMessageKeyRequest(BaseMessage):
+    """A message of the API."""
+
     header: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The bytes of the message before its body: 123 in format 1, and 89 in format 2."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3774,8 +4186,10 @@ class DecryptMessageKeyRequest:
     """The context that was used for encryption."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class MessageKeyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class MessageKeyAnswer(BaseMessage):
+    """A message of the API."""
+
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The AES-256-GCM key of the message. Never encrypt twice with it."""
     nonce: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3794,8 +4208,10 @@ class MessageKeyAnswer:
     """The key's primary version."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ComputeIndexRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ComputeIndexRequest(BaseMessage):
+    """A message of the API."""
+
     key: str = ""
     """Key ID (UUID) or alias."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3808,8 +4224,10 @@ class ComputeIndexRequest:
     """The value to index or to find, at most 64 KiB."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ComputeIndexAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ComputeIndexAnswer(BaseMessage):
+    """A message of the API."""
+
     index_value: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The index value to store with a row that is written now, 36 bytes."""
     lookup_values: list[builtins.bytes] = dataclasses.field(default_factory=list, repr=False)
@@ -3824,8 +4242,10 @@ class ComputeIndexAnswer:
     """See `DerivedBranchKeys.reencrypt_after_ms`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InitRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InitRequest(BaseMessage):
+    """A message of the API."""
+
     shares: int = 0
     """Number of shares, 1 to 255. Default: 5."""
     threshold: int = 0
@@ -3844,8 +4264,10 @@ class InitRequest:
     """The setup plan. `InitWithPlan` requires it and takes no other field, and `Init` refuses it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InitAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InitAnswer(BaseMessage):
+    """A message of the API."""
+
     cluster_id: str = ""
     """ID of the cluster."""
     keyspace_id: str = ""
@@ -3872,8 +4294,8 @@ class InitAnswer:
     """The token of each person with a role in the plan. These replace `admin_token`, and work from the first unseal on."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetupPlan:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetupPlan(BaseMessage):
     """What the first unseal creates. The cluster gets the approval policy `dual-control`."""
 
     cluster_name: str = ""
@@ -3896,8 +4318,8 @@ class SetupPlan:
     """Whether approvals must be signed with security keys. It implies `signed`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PlannedPerson:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PlannedPerson(BaseMessage):
     """A person in a setup plan."""
 
     name: str = ""
@@ -3916,8 +4338,8 @@ class PlannedPerson:
     """The address to which the person's notifications go, or empty. Clients send it at any feature level."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PlannedToken:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PlannedToken(BaseMessage):
     """The token of a person in a setup plan."""
 
     name: str = ""
@@ -3926,8 +4348,10 @@ class PlannedToken:
     """An ASCII-armored age file with the token."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DealtShare:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DealtShare(BaseMessage):
+    """A message of the API."""
+
     index: int = 0
     """The number of the share, starting at 1."""
     text: str = dataclasses.field(default="", repr=False)
@@ -3936,8 +4360,10 @@ class DealtShare:
     """True if `text` is an age file."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SubmitShareRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SubmitShareRequest(BaseMessage):
+    """A message of the API."""
+
     share: str = dataclasses.field(default="", repr=False)
     """The share in text form, with all its lines."""
     renewal: str = ""
@@ -3946,8 +4372,10 @@ class SubmitShareRequest:
     """The hash of the setup plan that the custodian has read. Required while a plan is pending. The share is refused unless the cluster was initialized with that plan."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SubmitShareAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SubmitShareAnswer(BaseMessage):
+    """A message of the API."""
+
     accepted: bool = False
     """False if the share is valid but no reachable node is sealed."""
     index: int = 0
@@ -3968,22 +4396,28 @@ class SubmitShareAnswer:
     """True if the share came with `plan_hash` and was not needed, so that it was recorded as in a drill."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetChallengeRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetChallengeRequest(BaseMessage):
+    """A message of the API."""
+
     header: str = ""
     """The first line of the share, which contains nothing secret."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetChallengeAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetChallengeAnswer(BaseMessage):
+    """A message of the API."""
+
     keyspace_id: str = ""
     """ID of the keyspace: the set of keys that the cluster's shares unlock. A restored cluster keeps it."""
     challenge: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The bytes to sign. Valid for five minutes, and only on the responding node."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DrillRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DrillRequest(BaseMessage):
+    """A message of the API."""
+
     epoch: int = 0
     """The share's epoch, from its first line."""
     index: int = 0
@@ -3994,8 +4428,10 @@ class DrillRequest:
     """An Ed25519 signature by the key derived from the share. See `conclave manual design/formats`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DrillAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DrillAnswer(BaseMessage):
+    """A message of the API."""
+
     index: int = 0
     """Index of the share that made the signature."""
     epoch: int = 0
@@ -4006,8 +4442,10 @@ class DrillAnswer:
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReviewCeremonyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReviewCeremonyRequest(BaseMessage):
+    """A message of the API."""
+
     proof: DrillRequest | None = None
     """A share's signature of a review of the subject. See `conclave manual design/formats-keys`."""
     ceremony: str | None = None
@@ -4016,16 +4454,18 @@ class ReviewCeremonyRequest:
     """ID of an open approval request, for a custodian who is about to start a recovery that overrides it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReviewCeremonyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReviewCeremonyAnswer(BaseMessage):
+    """A message of the API."""
+
     review: CeremonyReview | None = None
     """What the custodian would agree to. Unset if the request has no subject."""
     seal: SealStatus | None = None
     """The seal's status with the custodians' names. A share that a rekey excludes gets only the short form."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CeremonyReview:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CeremonyReview(BaseMessage):
     """What custodians agree to in a ceremony. For a recovery that overrides an approval request, it describes that request."""
 
     description: str = ""
@@ -4050,8 +4490,10 @@ class CeremonyReview:
     """That custodian's reason. Untrusted text."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SubmitProofRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SubmitProofRequest(BaseMessage):
+    """A message of the API."""
+
     proof: DrillRequest | None = None
     """The same proof as in a drill, except that the signature also covers the intent."""
     cancel: str | None = None
@@ -4076,8 +4518,8 @@ class SubmitProofRequest:
     """Votes to release the hold on key use. The value is `RestoreStatus.id`. Clients send it at any feature level."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class UnsealDevice:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class UnsealDevice(BaseMessage):
     """The device under which each node stores the wrapping keys. Set `tpm_pcrs`, both labels, `transit` or `aws_kms`."""
 
     tpm_pcrs: list[int] = dataclasses.field(default_factory=list)
@@ -4092,8 +4534,8 @@ class UnsealDevice:
     """A key in AWS KMS."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TransitDevice:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TransitDevice(BaseMessage):
     """A key in the transit engine of OpenBao, Vault or another Conclave cluster."""
 
     address: str = ""
@@ -4104,8 +4546,8 @@ class TransitDevice:
     """The name of the key."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AwsKmsDevice:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AwsKmsDevice(BaseMessage):
     """A symmetric key in AWS KMS, or in a service with its API."""
 
     address: str = ""
@@ -4114,8 +4556,10 @@ class AwsKmsDevice:
     """The ARN of the key. An alias is refused."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class VoteAutoUnsealRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class VoteAutoUnsealRequest(BaseMessage):
+    """A message of the API."""
+
     proof: DrillRequest | None = None
     """The same proof as for `SubmitProofRequest.enable_auto_unseal`."""
     device: UnsealDevice | None = None
@@ -4124,8 +4568,10 @@ class VoteAutoUnsealRequest:
     """Counts the vote although some nodes would lose their stored keys, because they are down or cannot use the device."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class VoteAutoUnsealAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class VoteAutoUnsealAnswer(BaseMessage):
+    """A message of the API."""
+
     index: int = 0
     """Index of the share."""
     log_index: int = 0
@@ -4134,8 +4580,8 @@ class VoteAutoUnsealAnswer:
     """One result for each member, ascending by node ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeviceTrial:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeviceTrial(BaseMessage):
     """A node's attempt to encrypt and decrypt with a device."""
 
     node: int = 0
@@ -4150,8 +4596,8 @@ class DeviceTrial:
     """What an operator should know although the device works."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeviceWarning:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeviceWarning(BaseMessage):
     """Something that an operator should know about a device that works, such as a key that needs no PIN."""
 
     text: str = ""
@@ -4160,22 +4606,26 @@ class DeviceWarning:
     """What to do."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DisableAutoUnsealRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DisableAutoUnsealRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DisableAutoUnsealAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DisableAutoUnsealAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RecoveryToken:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RecoveryToken(BaseMessage):
     """A token that the caller generated and keeps. See `conclave manual design/formats` for the format."""
 
     id: str = ""
@@ -4184,8 +4634,8 @@ class RecoveryToken:
     """The SHA-256 hash of the token's secret."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Appointment:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Appointment(BaseMessage):
     """The approvers whom a recovery appoints. Each becomes a new principal with the role that the approval policy requires."""
 
     appointees: list[Appointee] = dataclasses.field(default_factory=list)
@@ -4198,8 +4648,8 @@ class Appointment:
     """Whether the appointees also get the role Administrator."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Appointee:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Appointee(BaseMessage):
     """A new approver, with the public parts of their credentials."""
 
     name: str = ""
@@ -4210,8 +4660,10 @@ class Appointee:
     """A public key, as in `AddCredentialRequest`. It is required if the policy requires signed approvals."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RekeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RekeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     shares: int = 0
@@ -4228,14 +4680,18 @@ class RekeyRequest:
     """One custodian's name per new share, or none."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RotateWrappingKeyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RotateWrappingKeyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EndRenewalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EndRenewalRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     id: str = ""
@@ -4244,16 +4700,20 @@ class EndRenewalRequest:
     """Completes the rekey by activating the new shares of this epoch. At least the threshold number of them must be verified. 0 cancels the ceremony instead."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class StopRecoveryRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class StopRecoveryRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     id: str = ""
     """ID of the recovery, from `SealStatus.recoveries`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class CeremonyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class CeremonyAnswer(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the rekey, the wrapping key rotation or the recovery."""
     log_index: int = 0
@@ -4264,8 +4724,10 @@ class CeremonyAnswer:
     """For `Rekey`: a warning about each person who would hold several shares, judging by recipients and names."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class MemberSeal:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class MemberSeal(BaseMessage):
+    """A message of the API."""
+
     id: int = 0
     """ID of the node."""
     sealed: bool | None = None
@@ -4274,22 +4736,28 @@ class MemberSeal:
     """After the last share of an unseal: why the member is still sealed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SealRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SealRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SealAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SealAnswer(BaseMessage):
+    """A message of the API."""
+
     members: list[MemberSeal] = dataclasses.field(default_factory=list)
     """Whether each member is sealed."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AddMemberRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AddMemberRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     node: int = 0
@@ -4298,8 +4766,10 @@ class AddMemberRequest:
     """The member ID that the node prints in its log (16 hex digits). If set, only that member is admitted. If empty, any member with this node ID is admitted."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AddMemberAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AddMemberAnswer(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the node."""
     member_id: str = ""
@@ -4310,16 +4780,20 @@ class AddMemberAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InviteMemberRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InviteMemberRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     node: int = 0
     """The node ID from the node's configuration and certificate."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class InviteMemberAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class InviteMemberAnswer(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the node."""
     token: str = dataclasses.field(default="", repr=False)
@@ -4334,8 +4808,10 @@ class InviteMemberAnswer:
     """ID of the approval request, if adding a node requires approval. In that case `expires_at` is unset, and the token works only after the request is approved."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ChangeMemberRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ChangeMemberRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     node: int = 0
@@ -4348,8 +4824,10 @@ class ChangeMemberRequest:
     """Further learners to promote in the same change, with one approval. Each must be responding, and only the final layout must pass the check of the sites."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ChangeMemberAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ChangeMemberAnswer(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the node."""
     member_id: str = ""
@@ -4362,21 +4840,25 @@ class ChangeMemberAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class FindMembersRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class FindMembersRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class FindMembersAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class FindMembersAnswer(BaseMessage):
+    """A message of the API."""
+
     cluster_id: str = ""
     """ID of the cluster."""
     members: list[MemberAddress] = dataclasses.field(default_factory=list)
     """The addresses of all members."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class MemberAddress:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class MemberAddress(BaseMessage):
+    """A message of the API."""
+
     id: int = 0
     """ID of the node."""
     api: str = ""
@@ -4385,8 +4867,10 @@ class MemberAddress:
     """The address at which the other members reach the node, `HOST:PORT`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RevokeCertificateRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RevokeCertificateRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -4395,24 +4879,30 @@ class RevokeCertificateRequest:
     """When the certificate expires, after which it is rejected even without a revocation."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RevokeCertificateAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RevokeCertificateAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AcceptTimeRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AcceptTimeRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ahead_s: int = 0
     """How many seconds the clocks are ahead of cluster time: `time_jump.held_s` from `Status`. Any further jump beyond this amount is not accepted."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AcceptTimeAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AcceptTimeAnswer(BaseMessage):
+    """A message of the API."""
+
     cluster_time: datetime.datetime | None = None
     """The new cluster time, which follows the nodes' clocks again."""
     log_index: int = 0
@@ -4421,8 +4911,10 @@ class AcceptTimeAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ConfirmRestoreRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ConfirmRestoreRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     nodes: list[int] = dataclasses.field(default_factory=list)
@@ -4431,30 +4923,36 @@ class ConfirmRestoreRequest:
     """The jump of the clocks to accept, in seconds, as the cluster status shows it. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ConfirmRestoreAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ConfirmRestoreAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApplyLedgerRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApplyLedgerRequest(BaseMessage):
+    """A message of the API."""
+
     ledger: str = ""
     """The text of the ledger. `conclave operator confirm-restore --apply-ledger` divides a large one."""
     preview: bool = False
     """Only lists the stops."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApplyLedgerAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApplyLedgerAnswer(BaseMessage):
+    """A message of the API."""
+
     stops: list[LedgerStop] = dataclasses.field(default_factory=list)
     """What the ledger has stopped and this cluster had not."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class LedgerStop:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class LedgerStop(BaseMessage):
     """A revocation, a disable or a request for deletion that comes from a ledger."""
 
     description: str = ""
@@ -4465,13 +4963,15 @@ class LedgerStop:
     """Why the cluster has refused it. Empty if it has not."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReloadRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReloadRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReloadAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReloadAnswer(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the responding node."""
     certificate_expires_at: datetime.datetime | None = None
@@ -4482,8 +4982,8 @@ class ReloadAnswer:
     """Whether any setting differed from the node's configuration file. `DiagnoseAnswer.last_reload` names them. Unset if the node reloads only its certificate, its CAs and `peer.refuse`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SettingChanges:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SettingChanges(BaseMessage):
     """The names of changed settings, such as `metrics.listen`."""
 
     applied: list[str] = dataclasses.field(default_factory=list)
@@ -4494,16 +4994,20 @@ class SettingChanges:
     """The settings for forming, joining or finding the cluster, which a running member does not need."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReadBackupRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReadBackupRequest(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the backup to continue reading. If empty, the node creates a new backup, which replaces the previous one. A node keeps its newest backup for ten minutes."""
     offset: int = 0
     """The byte offset to read from."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReadBackupAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReadBackupAnswer(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the backup. Pass it in the next request."""
     length: int = 0
@@ -4516,8 +5020,10 @@ class ReadBackupAnswer:
     """The next chunk of the backup, at most 1 MiB."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BackupSchedule:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BackupSchedule(BaseMessage):
+    """A message of the API."""
+
     every_s: int = 0
     """The interval between backups in seconds, from one minute to one year."""
     keep: int = 0
@@ -4526,21 +5032,25 @@ class BackupSchedule:
     """Absolute path of a directory on each node's host. The node creates the directory if its parent exists."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ScheduleBackupsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ScheduleBackupsRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     schedule: BackupSchedule | None = None
     """The new schedule, in which 0 or an empty string keeps the present value. If unset, scheduled backups are disabled, which has the consequence `fewer-backups`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetBackupScheduleRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetBackupScheduleRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BackupScheduleAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BackupScheduleAnswer(BaseMessage):
+    """A message of the API."""
+
     schedule: BackupSchedule | None = None
     """The backup schedule. Unset if scheduled backups are disabled."""
     newest: Backup | None = None
@@ -4551,14 +5061,18 @@ class BackupScheduleAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PreviewBackupScheduleRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PreviewBackupScheduleRequest(BaseMessage):
+    """A message of the API."""
+
     schedule: BackupSchedule | None = None
     """The schedule to try out."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PreviewBackupScheduleAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PreviewBackupScheduleAnswer(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the responding node."""
     deleted: int = 0
@@ -4569,16 +5083,20 @@ class PreviewBackupScheduleAnswer:
     """Name of the newest of these files. Empty if there are none."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListDeadlinesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListDeadlinesRequest(BaseMessage):
+    """A message of the API."""
+
     within_s: int = 0
     """How far to look ahead, in seconds, at most ten years. Default: 90 days."""
     limit: int = 0
     """Maximum number of items, at most 5,000. Default: 1,000."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListDeadlinesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListDeadlinesAnswer(BaseMessage):
+    """A message of the API."""
+
     items: list[Deadline] = dataclasses.field(default_factory=list)
     """Soonest first. Items that are overdue come first."""
     omitted: int = 0
@@ -4587,8 +5105,8 @@ class ListDeadlinesAnswer:
     """Set while the responding node has not examined all keys since it started, so that items for keys may be missing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Deadline:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Deadline(BaseMessage):
     """The date at which something expires or runs out."""
 
     at: datetime.datetime | None = None
@@ -4613,13 +5131,15 @@ class Deadline:
     """Whether the item is a credential, certificate, role binding or key that has already expired."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DiagnoseRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DiagnoseRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DiagnoseAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DiagnoseAnswer(BaseMessage):
+    """A message of the API."""
+
     node: int = 0
     """ID of the node that ran the checks."""
     findings: list[Finding] = dataclasses.field(default_factory=list)
@@ -4630,8 +5150,10 @@ class DiagnoseAnswer:
     """The result of the last successful `Reload` call to this node. Unset if there was none since the node started."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Finding:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Finding(BaseMessage):
+    """A message of the API."""
+
     what: str = ""
     """The name of the check, such as \"disk_sync\", or an alarm kind."""
     level: FindingLevel = FindingLevel.default()
@@ -4642,14 +5164,18 @@ class Finding:
     """The suggested next step. Empty if no action is needed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class StatusRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class StatusRequest(BaseMessage):
+    """A message of the API."""
+
     at_index: int | None = None
     """If set, each node reports its state digest at exactly this log index, waiting for that index until the call's deadline."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class StatusAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class StatusAnswer(BaseMessage):
+    """A message of the API."""
+
     cluster: ClusterStatus | None = None
     """The state of the cluster as a whole."""
     seal: SealStatus | None = None
@@ -4660,8 +5186,10 @@ class StatusAnswer:
     """True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`, `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `cluster.joining`, `seal.epoch`, `seal.threshold`, `seal.ceremony`, `seal.renewal`, `seal.recoveries`, `seal.sealed_nodes`, `seal.auto_unseal` and `seal.auto_unseal_votes`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ClusterStatus:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ClusterStatus(BaseMessage):
+    """A message of the API."""
+
     initialized: bool = False
     """Whether the cluster has been initialized."""
     sealed: bool = False
@@ -4708,8 +5236,8 @@ class ClusterStatus:
     """The membership changes that the leader has yet to complete."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PendingMemberChange:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PendingMemberChange(BaseMessage):
     """A membership change that the cluster has accepted. The leader makes it as soon as it is safe."""
 
     node: int = 0
@@ -4722,8 +5250,8 @@ class PendingMemberChange:
     """The action that the operator should take. Empty without an obstacle."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class JoinWait:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class JoinWait(BaseMessage):
     """Why a node has not joined its cluster yet."""
 
     text: str = ""
@@ -4732,8 +5260,8 @@ class JoinWait:
     """The action that the operator should take."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TimeJump:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TimeJump(BaseMessage):
     """A clock jump: the clocks of a majority of nodes are implausibly far ahead of cluster time."""
 
     held_s: int = 0
@@ -4742,8 +5270,8 @@ class TimeJump:
     """When the jump was detected."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Alarm:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Alarm(BaseMessage):
     """A problem with a node or the cluster. `conclave manual operations/alarms` lists the alarm kinds."""
 
     kind: str = ""
@@ -4758,8 +5286,10 @@ class Alarm:
     """The suggested next step."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SealStatus:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SealStatus(BaseMessage):
+    """A message of the API."""
+
     epoch: int = 0
     """The epoch of the current shares. Each rekey starts a new epoch."""
     shares: int = 0
@@ -4796,8 +5326,8 @@ class SealStatus:
     """The recovery that created the cluster, while it waits for custodians."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RestoreStatus:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RestoreStatus(BaseMessage):
     """What the custodians of a recovered cluster must know."""
 
     id: str = ""
@@ -4820,8 +5350,8 @@ class RestoreStatus:
     """The auto-unseal device from before the recovery, until auto-unseal is enabled or disabled again."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ShareHolder:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ShareHolder(BaseMessage):
     """The custodian of a share."""
 
     index: int = 0
@@ -4832,8 +5362,8 @@ class ShareHolder:
     """True if the name is only the holder's own claim, and was not assigned by `Init` or `Rekey`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AutoUnsealVote:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AutoUnsealVote(BaseMessage):
     """A custodian's vote to enable auto-unseal."""
 
     index: int = 0
@@ -4844,8 +5374,8 @@ class AutoUnsealVote:
     """When the vote expires unless enough other custodians have voted."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Renewal:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Renewal(BaseMessage):
     """A rekey or wrapping key rotation in progress."""
 
     id: str = ""
@@ -4872,8 +5402,8 @@ class Renewal:
     """For a rekey: the names of the new custodians, in the order of the shares. Hidden like `SealStatus.holders`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RewrapProgress:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RewrapProgress(BaseMessage):
     """How many key versions have been rewrapped under the new wrapping key."""
 
     done: int = 0
@@ -4882,8 +5412,8 @@ class RewrapProgress:
     """The number of key versions to rewrap."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Recovery:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Recovery(BaseMessage):
     """A recovery, in which custodians restore administrator access or replace missing approvals."""
 
     id: str = ""
@@ -4904,8 +5434,10 @@ class Recovery:
     """Set if the recovery appoints approvers. `id` is a hash of it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Ceremony:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Ceremony(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the ceremony."""
     kind: str = ""
@@ -4922,16 +5454,20 @@ class Ceremony:
     """True if the collector is unreachable or has restarted. The shares must then be submitted again."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Custodian:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Custodian(BaseMessage):
+    """A message of the API."""
+
     index: int = 0
     """Index of the share."""
     last_proven_at: datetime.datetime | None = None
     """When the share was last verified. Unset if it never was."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class NodeStatus:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class NodeStatus(BaseMessage):
+    """A message of the API."""
+
     id: int = 0
     """ID of the node."""
     api: str = ""
@@ -4980,8 +5516,8 @@ class NodeStatus:
     """The version of the transit key under which the node has stored its keys. Unset for other auto-unseal devices."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SiteStatus:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SiteStatus(BaseMessage):
     """What the loss of one site would mean now."""
 
     name: str = ""
@@ -4994,8 +5530,10 @@ class SiteStatus:
     """What to repair, if the loss would destroy data or would do more harm than the layout must. Otherwise empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetSiteRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetSiteRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     node: int = 0
@@ -5004,16 +5542,20 @@ class SetSiteRequest:
     """The site's name, which follows the rules for a cluster's name. Empty removes the node's site."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class PreferSiteRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class PreferSiteRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     site: str = ""
     """The site's name. Empty removes the preference."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RecordSiteDrillRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RecordSiteDrillRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     site: str = ""
@@ -5022,46 +5564,56 @@ class RecordSiteDrillRequest:
     """The log index of the off-site backup that was restored, or 0 if none was."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class EndOffsiteBackupsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class EndOffsiteBackupsRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ClearClaimRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ClearClaimRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     claim: str = ""
     """The ID of the claim, as `Status` shows it: 16 hexadecimal digits."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SitesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SitesAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change."""
     replayed: bool = False
     """Whether this is the stored result of an earlier request with the same ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListDeletedObjectsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListDeletedObjectsRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """The most deletions to return, up to 1000. The value 0 selects the default."""
     cursor: str = ""
     """The `next_cursor` of the previous page, or empty for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListDeletedObjectsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListDeletedObjectsAnswer(BaseMessage):
+    """A message of the API."""
+
     deletions: list[DeletedObject] = dataclasses.field(default_factory=list)
     """The deletions, ordered by ID."""
     next_cursor: str = ""
     """The cursor of the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DeletedObject:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DeletedObject(BaseMessage):
     """A deletion of objects that their clients may still need, which is neither undone nor acknowledged."""
 
     key_id: str = ""
@@ -5076,8 +5628,10 @@ class DeletedObject:
     """The command line that undoes the deletion. Empty if it is too late."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AcknowledgeDeletionsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AcknowledgeDeletionsRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key_ids: list[str] = dataclasses.field(default_factory=list)
@@ -5086,32 +5640,40 @@ class AcknowledgeDeletionsRequest:
     """IDs of closed instances."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AcknowledgeDeletionsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AcknowledgeDeletionsAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RecordDestroyedDiskRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RecordDestroyedDiskRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     node: int = 0
     """ID of the node."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RecordDestroyedDiskAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RecordDestroyedDiskAnswer(BaseMessage):
+    """A message of the API."""
+
     log_index: int = 0
     """Log index of the change."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApprovalPolicy:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApprovalPolicy(BaseMessage):
+    """A message of the API."""
+
     scope: str = ""
     """What the policy protects: `cluster`, `instance:INSTANCE` or `key:KEY`."""
     preset: str = ""
@@ -5144,37 +5706,45 @@ class ApprovalPolicy:
     """Whether a passkey can sign an approval. If so, `signed` is true too."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListApprovalPoliciesRequest:
-    pass
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListApprovalPoliciesRequest(BaseMessage):
+    """A message of the API."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListApprovalPoliciesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListApprovalPoliciesAnswer(BaseMessage):
+    """A message of the API."""
+
     policies: list[ApprovalPolicy] = dataclasses.field(default_factory=list)
     """The policies of the cluster and of instances."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeyApprovalPoliciesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeyApprovalPoliciesRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. Default: 100."""
     cursor: str = ""
     """The `next_cursor` of the previous page. Empty for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListKeyApprovalPoliciesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListKeyApprovalPoliciesAnswer(BaseMessage):
+    """A message of the API."""
+
     policies: list[ApprovalPolicy] = dataclasses.field(default_factory=list)
     """One page of policies of keys."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListUnacceptedApproversRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListUnacceptedApproversRequest(BaseMessage):
+    """A message of the API."""
+
     scope: str = ""
     """`instance:INSTANCE` or `key:KEY`."""
     limit: int = 0
@@ -5183,16 +5753,18 @@ class ListUnacceptedApproversRequest:
     """The `next_cursor` of the previous page. Empty for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListUnacceptedApproversAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListUnacceptedApproversAnswer(BaseMessage):
+    """A message of the API."""
+
     entitlements: list[Entitlement] = dataclasses.field(default_factory=list)
     """One page of the roles and credentials that the policies have not accepted."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Entitlement:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Entitlement(BaseMessage):
     """A role, group membership, credential or issuer that a principal's approval depends on."""
 
     principal: str = ""
@@ -5203,8 +5775,10 @@ class Entitlement:
     """The entitlement in words, for people."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AcceptApproversRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AcceptApproversRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     scope: str = ""
@@ -5215,14 +5789,18 @@ class AcceptApproversRequest:
     """If set, only the entitlements with these indexes are accepted."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetApprovalPolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetApprovalPolicyRequest(BaseMessage):
+    """A message of the API."""
+
     scope: str = ""
     """`cluster`, `instance:INSTANCE` or `key:KEY`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SetApprovalPolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SetApprovalPolicyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     scope: str = ""
@@ -5259,16 +5837,20 @@ class SetApprovalPolicyRequest:
     """Whether approvers can sign with passkeys in the console, which trusts the node that serves the page. True implies `signed`. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RemoveApprovalPolicyRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RemoveApprovalPolicyRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     scope: str = ""
     """`cluster` or `instance:INSTANCE`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApprovalPolicyAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApprovalPolicyAnswer(BaseMessage):
+    """A message of the API."""
+
     policy: ApprovalPolicy | None = None
     """The policy. Unset if the scope has none."""
     log_index: int = 0
@@ -5283,8 +5865,8 @@ class ApprovalPolicyAnswer:
     """Set if the policy makes those clients wait for approval when they fetch their keys, or if it covers `Decrypt` for a key that has allowed local encryption."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Approval:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Approval(BaseMessage):
     """An approval request, open or closed."""
 
     id: str = ""
@@ -5365,8 +5947,8 @@ class Approval:
     """Why the request is void or has failed, in whole sentences."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class KeyDetails:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class KeyDetails(BaseMessage):
     """What an approver needs to know about the key of a request."""
 
     key: Key | None = None
@@ -5375,8 +5957,8 @@ class KeyDetails:
     """Recent uses, registrations and the dates of a deletion, as `Keys.GetImpact` returns them."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Agreement:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Agreement(BaseMessage):
     """One principal's approval of a request."""
 
     principal: str = ""
@@ -5387,8 +5969,8 @@ class Agreement:
     """The approver's signature. Unset if the approval was not signed."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Statement:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Statement(BaseMessage):
     """The content that approvers sign. `Approval.digest` is its digest, as computed by `ApprovalStatement::digest` in `crates/core/src/approvals/statement.rs`."""
 
     keyspace: str = ""
@@ -5405,8 +5987,8 @@ class Statement:
     """A 32-byte hash of the request's preconditions, such as the key's state and the applicable policies, at the time of the request."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Signature:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Signature(BaseMessage):
     """A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string \"conclave approval v1\", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`, covers the digest in lower-case hex and a line feed. A security key must report user presence, and a passkey also user verification."""
 
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -5415,8 +5997,10 @@ class Signature:
     """The 64 bytes of a plain signature, or the decoded Base64 of an SSH signature."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListApprovalsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListApprovalsRequest(BaseMessage):
+    """A message of the API."""
+
     state: str = ""
     """Return only requests in this state. Default: all states."""
     limit: int = 0
@@ -5435,22 +6019,28 @@ class ListApprovalsRequest:
     """Return only requests about the key with this ID. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListApprovalsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListApprovalsAnswer(BaseMessage):
+    """A message of the API."""
+
     approvals: list[Approval] = dataclasses.field(default_factory=list)
     """One page of approval requests."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetApprovalRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetApprovalRequest(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the approval request."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApproveRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApproveRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     id: str = ""
@@ -5459,16 +6049,20 @@ class ApproveRequest:
     """A signature by one of the caller's signing keys. Required if a policy requires signed approvals."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DecideRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DecideRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     id: str = ""
     """ID of the approval request."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApprovalAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApprovalAnswer(BaseMessage):
+    """A message of the API."""
+
     approval: Approval | None = None
     """The approval request, including any change that the call has made."""
     log_index: int = 0
@@ -5477,8 +6071,8 @@ class ApprovalAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class BulkProgress:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class BulkProgress(BaseMessage):
     """The progress of an approval request for many keys."""
 
     total: int = 0
@@ -5489,8 +6083,10 @@ class BulkProgress:
     """The number of keys that have been skipped. `ListApprovalKeys` gives the reasons."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RequestKeyChangesRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RequestKeyChangesRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     change: str = ""
@@ -5501,8 +6097,10 @@ class RequestKeyChangesRequest:
     """Open no request, and only report which keys need approval."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RequestKeyChangesAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RequestKeyChangesAnswer(BaseMessage):
+    """A message of the API."""
+
     requests: list[RequestedKeys] = dataclasses.field(default_factory=list)
     """The caller's requests that will change the keys: those that existed already, and then the new one."""
     unrequested_key_ids: list[str] = dataclasses.field(default_factory=list)
@@ -5513,8 +6111,8 @@ class RequestKeyChangesAnswer:
     """True if an earlier request with the same request ID opened the new request."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RequestedKeys:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RequestedKeys(BaseMessage):
     """The keys of a call that wait for one approval request."""
 
     approval_id: str = ""
@@ -5523,8 +6121,10 @@ class RequestedKeys:
     """IDs of the keys."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListApprovalKeysRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListApprovalKeysRequest(BaseMessage):
+    """A message of the API."""
+
     id: str = ""
     """ID of the approval request."""
     limit: int = 0
@@ -5533,16 +6133,18 @@ class ListApprovalKeysRequest:
     """The `next_cursor` of the previous page. Empty for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListApprovalKeysAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListApprovalKeysAnswer(BaseMessage):
+    """A message of the API."""
+
     keys: list[ApprovalKey] = dataclasses.field(default_factory=list)
     """One page of keys, in the order of the list that approvers sign."""
     next_cursor: str = ""
     """The `cursor` for the next page. Empty on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApprovalKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApprovalKey(BaseMessage):
     """One key of an approval request for many keys."""
 
     id: str = ""
@@ -5557,8 +6159,8 @@ class ApprovalKey:
     """For a skipped key, the reason in words."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestChange:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestChange(BaseMessage):
     """One change of a manifest."""
 
     position: int = 0
@@ -5571,22 +6173,28 @@ class ManifestChange:
     """The revocation that it undoes, or what cannot be undone."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetInstanceReportRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetInstanceReportRequest(BaseMessage):
+    """A message of the API."""
+
     from_: datetime.datetime | None = None
     """Start of the period. Default: the oldest change record."""
     before: datetime.datetime | None = None
     """End of the period, exclusive. Default: now."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class GetInstanceReportAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class GetInstanceReportAnswer(BaseMessage):
+    """A message of the API."""
+
     json: str = ""
     """The report, as `conclave audit report -o json` prints it."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListAuditRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListAuditRequest(BaseMessage):
+    """A message of the API."""
+
     from_: datetime.datetime | None = None
     """Start of the time range. Default: the beginning of the audit log."""
     before: datetime.datetime | None = None
@@ -5615,8 +6223,10 @@ class ListAuditRequest:
     """Return only records of calls from this IP address. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListAuditAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListAuditAnswer(BaseMessage):
+    """A message of the API."""
+
     records: list[AuditRecord] = dataclasses.field(default_factory=list)
     """The matching records, newest first."""
     looked_back_to: datetime.datetime | None = None
@@ -5637,8 +6247,8 @@ class ListAuditAnswer:
     """What this search cannot show, in sentences for people. Empty if nothing is known to be missing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AuditCount:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AuditCount(BaseMessage):
     """How often a credential used a key on one day. The cluster replicates these counts, so they outlast the use records."""
 
     first_at: datetime.datetime | None = None
@@ -5667,8 +6277,10 @@ class AuditCount:
     """True if the caller got derived branch keys."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReadAuditRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReadAuditRequest(BaseMessage):
+    """A message of the API."""
+
     filter: ListAuditRequest | None = None
     """Selects the records. Its `limit` is the approximate batch size."""
     after: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -5679,8 +6291,10 @@ class ReadAuditRequest:
     """In the first request: begin with the last record of each chain. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReadAuditAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReadAuditAnswer(BaseMessage):
+    """A message of the API."""
+
     records: list[AuditRecord] = dataclasses.field(default_factory=list)
     """Records of the same hash chain are in chain order."""
     next: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -5695,8 +6309,8 @@ class ReadAuditAnswer:
     """IDs of the members that returned their records, as in anchors. A node gets a new member ID when it is replaced or restored."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AuditRecord:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AuditRecord(BaseMessage):
     """One audit record. Records form hash chains: one chain of change records for the cluster, and one chain of use records for each thread of each node."""
 
     seq: int = 0
@@ -5759,8 +6373,8 @@ class AuditRecord:
     """The client's correlation ID, if that is no UUID; `request_id` is then derived from it. Copied from `about[\"correlation_id\"]`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AuditChainEnd:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AuditChainEnd(BaseMessage):
     """The head of a chain of use records at the time of a checkpoint."""
 
     member: int = 0
@@ -5775,8 +6389,10 @@ class AuditChainEnd:
     """The first half of the last record's hash."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReadReportDataRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReadReportDataRequest(BaseMessage):
+    """A message of the API."""
+
     part: ReportPart = ReportPart.default()
     """The part to read."""
     after: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -5789,8 +6405,10 @@ class ReadReportDataRequest:
     """For receipts and names: at most 250 IDs. Unknown IDs are ignored."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReadReportDataAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReadReportDataAnswer(BaseMessage):
+    """A message of the API."""
+
     next: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The cursor for the next request. Empty on the last page. An earlier page can have no items."""
     now: datetime.datetime | None = None
@@ -5819,8 +6437,8 @@ class ReadReportDataAnswer:
     """The daily counts of exports and of derived branch keys."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReportKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReportKey(BaseMessage):
     """A key in the inventory of a report."""
 
     id: str = ""
@@ -5849,16 +6467,16 @@ class ReportKey:
     """Its own approval policy, as audit records write one. Empty if it has none."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReportBinding:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReportBinding(BaseMessage):
     """A role binding, in the terms of audit records."""
 
     about: dict[str, str] = dataclasses.field(default_factory=dict)
     """What `AuditRecord.about` would say of the binding: \"role\", \"scope\", \"principal\" or \"group\", and where they apply \"instance\", \"only\", \"context\", \"until_ms\" and \"binding_source\"."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReportGroupMember:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReportGroupMember(BaseMessage):
     """A principal's membership of a group that the cluster manages."""
 
     group: str = ""
@@ -5867,8 +6485,8 @@ class ReportGroupMember:
     """ID of the principal."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ReportName:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ReportName(BaseMessage):
     """The present name of an object."""
 
     id: str = ""
@@ -5881,8 +6499,10 @@ class ReportName:
     """\"disabled\" or \"suspended\" for such a principal. Otherwise empty."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class AddSubscriptionRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class AddSubscriptionRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
@@ -5897,8 +6517,10 @@ class AddSubscriptionRequest:
     """ID or name of an instance, to whose team the subscription then belongs. It delivers all events of that instance. The caller needs the action `SetInstancePolicy` there. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Webhook:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Webhook(BaseMessage):
+    """A message of the API."""
+
     url: str = dataclasses.field(default="", repr=False)
     """An HTTPS URL that the nodes' configuration allows. HTTP is accepted only for loopback addresses."""
     secret: str = dataclasses.field(default="", repr=False)
@@ -5907,8 +6529,10 @@ class Webhook:
     """Whether the messages have the body that Slack, Mattermost or Teams accepts. The secret is then optional. Requires feature level 16."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Subscription:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Subscription(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the subscription."""
     owner: str = ""
@@ -5933,8 +6557,10 @@ class Subscription:
     """Name of the instance to whose team the subscription belongs. Empty if it belongs to `owner`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class SubscriptionAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class SubscriptionAnswer(BaseMessage):
+    """A message of the API."""
+
     subscription: Subscription | None = None
     """The subscription. Unset if it was removed."""
     log_index: int = 0
@@ -5943,16 +6569,20 @@ class SubscriptionAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListSubscriptionsRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListSubscriptionsRequest(BaseMessage):
+    """A message of the API."""
+
     limit: int = 0
     """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
     cursor: int | None = None
     """The `next_cursor` of the previous page. Unset for the first page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ListSubscriptionsAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ListSubscriptionsAnswer(BaseMessage):
+    """A message of the API."""
+
     subscriptions: list[Subscription] = dataclasses.field(default_factory=list)
     """One page of subscriptions."""
     log_index: int = 0
@@ -5961,56 +6591,72 @@ class ListSubscriptionsAnswer:
     """The `cursor` for the next page. Unset on the last page."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class RemoveSubscriptionRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class RemoveSubscriptionRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
     """`NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TestSubscriptionRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TestSubscriptionRequest(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """`NAME` or, if several have that name, `OWNER/NAME` or `instance:INSTANCE/NAME`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class TestSubscriptionAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class TestSubscriptionAnswer(BaseMessage):
+    """A message of the API."""
+
     why_not: str = ""
     """Why delivery failed. Empty if the notification was delivered."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ExportManifestRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ExportManifestRequest(BaseMessage):
+    """A message of the API."""
+
     instance: str = ""
     """Name of the instance to describe. Default: the whole cluster."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ExportManifestAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ExportManifestAnswer(BaseMessage):
+    """A message of the API."""
+
     manifest: Manifest | None = None
     """The manifest, without the addresses of webhooks."""
     log_index: int = 0
     """The log index of the state that it describes."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DiffManifestRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DiffManifestRequest(BaseMessage):
+    """A message of the API."""
+
     manifest: Manifest | None = None
     """The manifest to compare."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class DiffManifestAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class DiffManifestAnswer(BaseMessage):
+    """A message of the API."""
+
     difference: ManifestDifference | None = None
     """What would change."""
     log_index: int = 0
     """The log index of the state with which the manifest was compared."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApplyManifestRequest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApplyManifestRequest(BaseMessage):
+    """A message of the API."""
+
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     manifest: Manifest | None = None
@@ -6019,8 +6665,10 @@ class ApplyManifestRequest:
     """If one request cannot hold all changes, make those that fit instead of failing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ApplyManifestAnswer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ApplyManifestAnswer(BaseMessage):
+    """A message of the API."""
+
     difference: ManifestDifference | None = None
     """What has changed."""
     log_index: int = 0
@@ -6029,8 +6677,8 @@ class ApplyManifestAnswer:
     """True if this is the stored result of an earlier request with the same ID."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestDifference:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestDifference(BaseMessage):
     """How a manifest differs from the cluster."""
 
     changes: list[ManifestChange] = dataclasses.field(default_factory=list)
@@ -6041,8 +6689,8 @@ class ManifestDifference:
     """What stays as it is: objects that the manifest omits, and stops that it does not undo. At most 1,000."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class Manifest:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class Manifest(BaseMessage):
     """A description of the cluster or of one instance. A setting that is unset keeps its value. Key rings, keys and services are named `INSTANCE/NAME`. A scope is \"cluster\", \"instance:NAME\", \"ring:INSTANCE/NAME\", \"key:INSTANCE/NAME\" or \"key:ID\"."""
 
     instance: str = ""
@@ -6073,16 +6721,18 @@ class Manifest:
     """Name of the only cluster for which the manifest is meant. Default: any."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestList:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestList(BaseMessage):
     """A list that is complete: what it omits is removed."""
 
     items: list[str] = dataclasses.field(default_factory=list)
     """The items."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestInstance:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestInstance(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the instance."""
     policy: PolicyChange | None = None
@@ -6095,16 +6745,20 @@ class ManifestInstance:
     """Its login prefixes."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestKeyRing:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestKeyRing(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the key ring."""
     defaults: KeyDefaults | None = None
     """The defaults of its new keys."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestKey:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestKey(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the key. A key that has an `id` needs only `INSTANCE/`."""
     id: str = ""
@@ -6147,8 +6801,10 @@ class ManifestKey:
     """Its deletion windows and history setting."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestPrincipal:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestPrincipal(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the principal."""
     email: str | None = None
@@ -6165,16 +6821,20 @@ class ManifestPrincipal:
     """Its home rings, at most one for each instance."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestGroup:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestGroup(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the group."""
     members: ManifestList | None = None
     """Names of its members."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestBinding:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestBinding(BaseMessage):
+    """A message of the API."""
+
     role: str = ""
     """Name of the role."""
     principal: str = ""
@@ -6189,8 +6849,10 @@ class ManifestBinding:
     """What the binding permits less than its role; empty for nothing."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestIssuer:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestIssuer(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """Name of the issuer."""
     url: str = dataclasses.field(default="", repr=False)
@@ -6207,8 +6869,8 @@ class ManifestIssuer:
     """The further scopes for `conclave login`."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestPolicy:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestPolicy(BaseMessage):
     """The fields mean the same as in `SetApprovalPolicyRequest`."""
 
     scope: str = ""
@@ -6241,8 +6903,10 @@ class ManifestPolicy:
     """Whether passkeys can sign approvals."""
 
 
-@dataclasses.dataclass(kw_only=True)
-class ManifestSubscription:
+@dataclasses.dataclass(kw_only=True, eq=False, repr=False)
+class ManifestSubscription(BaseMessage):
+    """A message of the API."""
+
     name: str = ""
     """`INSTANCE/NAME` for a team's subscription, or `NAME` for the caller's own."""
     email: str = ""

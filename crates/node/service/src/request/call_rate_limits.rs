@@ -2,6 +2,7 @@
 //!
 //! A native call counts by itself. The calls that a front end makes for one request share its [`RequestCharges`].
 
+use super::change_windows::ChangeWindows;
 use super::token_bucket::RateLimiter;
 use crate::access::client_identity::network_of;
 use crate::access::credential_uses::CredentialUses;
@@ -36,6 +37,7 @@ pub struct CallRateLimits {
     pub(crate) requests: Mutex<BTreeMap<InstanceId, u64>>,
     /// When each credential last authenticated a call.
     pub(crate) credential_uses: CredentialUses,
+    pub(super) changes: ChangeWindows,
 }
 
 impl CallRateLimits {
@@ -50,6 +52,7 @@ impl CallRateLimits {
             of_instances: Mutex::default(),
             requests: Mutex::default(),
             credential_uses: CredentialUses::default(),
+            changes: ChangeWindows::default(),
         }
     }
 
@@ -88,6 +91,7 @@ impl CallRateLimits {
         request: Option<&RequestCharges>,
         now_ms: u64,
     ) -> Result<(), ApiError> {
+        self.changes.note_call(who, now_ms);
         let Some(limiter) = &self.of_principals else { return Ok(()) };
         let counted = count(limiter, who, request, RateLimit::Principal(who), now_ms);
         counted.map_err(|pause| {

@@ -1,7 +1,6 @@
 //! The mutation pipeline: authorize, prepare a command, propose it and read back the outcome.
 
 use super::call_context::{CallContext, IdempotencyKey};
-use super::change_windows::ChangeWindows;
 use super::node_context::NodeContext;
 use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ViewAndTime};
@@ -226,7 +225,6 @@ pub struct MutationPipeline {
     ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     pub(crate) prover: ProposalSigner,
-    windows: ChangeWindows,
 }
 
 impl MutationPipeline {
@@ -235,7 +233,7 @@ impl MutationPipeline {
         entropy: Arc<dyn Entropy>,
         prover: ProposalSigner,
     ) -> Self {
-        Self { ctx, entropy, prover, windows: ChangeWindows::default() }
+        Self { ctx, entropy, prover }
     }
 
     /// Runs a mutation like [`MutationPipeline::run_or_wait`], but returns an error if it needs approval first.
@@ -421,7 +419,8 @@ impl MutationPipeline {
             false => {
                 let (bytes, patience) =
                     (codec::encode(&command).len(), call.deadline.remaining() / 2);
-                self.windows.enter(caller.principal(), bytes, patience).await
+                let now_ms = call.deadline.elapsed_ms();
+                self.ctx.quota.changes.enter(caller.principal(), bytes, now_ms, patience).await
             }
         };
 
