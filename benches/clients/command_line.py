@@ -24,7 +24,7 @@ COMMANDS = {
     "decrypt small.enc": "bao write transit/decrypt/data ciphertext=@small.bao",
     "rewrap small.enc": "bao write transit/rewrap/data ciphertext=@small.bao",
     "sign p256 small": "bao write transit/sign/p256 input=@small.base64",
-    "verify p256 small.sig small": "bao write transit/sign/p256 input=@small.base64",
+    "verify p256 small.sig small": "bao write transit/verify/p256 input=@small.base64 signature=@small.baosig",
     "mac cookies small": "bao write transit/hmac/data input=@small.base64",
     "random": "bao write transit/random bytes=32",
     "encrypt files large": "age --encrypt --identity identity large",
@@ -33,8 +33,8 @@ COMMANDS = {
     "verify p256 large.sig large": "openssl dgst -sha256 large",
     "key show files": "bao read transit/keys/data",
     "key history files": "bao read transit/keys/data",
-    "key list": LIST,
-    "key list --output json": LIST,
+    "key list --limit 1000": LIST,
+    "key list --limit 1000 --output json": LIST,
     "status": "bao status",
     "whoami": "bao token lookup",
     "role list": "bao policy list",
@@ -47,18 +47,19 @@ COMMANDS = {
 
 
 def rows(servers: Servers) -> Iterator[Row]:
-    def run(command: str) -> bytes:
+    def run(command: str, output: str = os.devnull) -> None:
         program, *arguments = shlex.split(command)
-        return servers.run(servers.program if program == "conclave" else program, *arguments)
+        servers.run(servers.program if program == "conclave" else program, *arguments, output=output)
 
     small = SIZES["64 B"]
     (servers.folder / "small").write_bytes(small)
     (servers.folder / "small.base64").write_text(b64(small))
-    (servers.folder / "small.bao").write_bytes(run("bao write -field=ciphertext transit/encrypt/data plaintext=AA=="))
+    run("bao write -field=ciphertext transit/encrypt/data plaintext=@small.base64", "small.bao")
+    run("bao write -field=signature transit/sign/p256 input=@small.base64", "small.baosig")
     (servers.folder / "large").write_bytes(os.urandom(70 << 20))
     for command in SETUP:
         run(command)
-    (servers.folder / "manifest.toml").write_bytes(run("conclave manifest export --instance default"))
+    run("conclave manifest export --instance default", "manifest.toml")
 
     for ours, baseline in COMMANDS.items():
         yield ours, Side(partial(run, f"conclave {ours}")), Side(partial(run, baseline))

@@ -49,7 +49,8 @@ def _remote(client: conclave.Client) -> Iterator[tuple[str, Work]]:
         yield f"verify p256 {size}", partial(client.verify, "p256", data, client.sign("p256", data).signature)
 
     def batch() -> None:
-        client.crypto.batch_encrypt(items=[conclave.v1.EncryptRequest(key="native", plaintext=it) for it in ITEMS])
+        items = [conclave.v1.EncryptRequest(key="native", plaintext=item) for item in ITEMS]
+        assert client.crypto.batch_encrypt(items=items).results[-1].done
 
     yield "batch", batch
     yield "data key", partial(client.generate_data_key, "native")
@@ -76,6 +77,7 @@ def _streams(client: conclave.Client) -> Iterator[tuple[str, Work, Work]]:
     plain, encrypted = os.urandom(40 << 20), io.BytesIO()
     client.encrypt_stream("native", io.BytesIO(plain), encrypted)
 
+    # AES-GCM costs the same in both directions.
     def in_chunks() -> None:
         source, target, cipher = io.BytesIO(plain), io.BytesIO(), AESGCM(KEY)
         while chunk := source.read(CHUNK_BYTES):

@@ -1,4 +1,7 @@
-"""A development node and a development server of OpenBao, both with TLS and with the same keys."""
+"""A development node and a development server of OpenBao, both with TLS and with the same keys.
+
+OpenBao keeps its keys in memory and writes no audit log, whereas the node does both on disk.
+"""
 
 import base64
 import contextlib
@@ -65,8 +68,9 @@ class Servers:
     node: Server
     bao: Server
 
-    def run(self, *command: str | Path) -> bytes:
-        return subprocess.run(command, cwd=self.folder, check=True, stdout=subprocess.PIPE).stdout
+    def run(self, *command: str | Path, output: str = os.devnull) -> None:
+        with (self.folder / output).open("wb") as file:
+            subprocess.run(command, cwd=self.folder, check=True, stdout=file)
 
 
 def b64(data: bytes) -> str:

@@ -9,10 +9,6 @@ from servers import ITEMS, SIZES, Server, Work, b64
 _numbers = itertools.count()
 
 
-def new_name() -> str:
-    return f"new-{next(_numbers)}"
-
-
 def calls(server: Server) -> dict[str, Work]:
     """Those that add keys come last, so that the lists have the same length on both sides."""
     return dict(_calls(server))
@@ -44,4 +40,4 @@ def _calls(server: Server) -> Iterator[tuple[str, Work]]:
     yield "random", partial(transit.generate_random_bytes, 32)
     yield "get key", partial(transit.read_key, "data")
     yield "list keys", transit.list_keys
-    yield "create key", lambda: transit.create_key(new_name())
+    yield "create key", lambda: transit.create_key(f"new-{next(_numbers)}")

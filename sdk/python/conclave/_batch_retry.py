@@ -22,7 +22,7 @@ def retry_limited_items(items: list[Json], results: list[Json], send: Callable[[
     while limited and time.monotonic() + 2 * PAUSE_S < deadline:
         time.sleep(PAUSE_S)
 
-        # The node audits each refusal, so send little more than it has just accepted.
+        # Refused items only cost work, so send little more than the node has just accepted.
         positions = limited[: 2 * accepted + 1]
         try:
             retried = send({"items": [items[position] for position in positions]})

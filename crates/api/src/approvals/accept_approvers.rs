@@ -82,9 +82,8 @@ fn unaccepted(
     match scope {
         Scope::Instance(_) | Scope::Key(_) => {
             let (own, now_ms) = (state.instance_containing(scope), point.now.rights_ms());
-            let roster =
-                ApproverRoster::near(state, &point.view, &own.into_iter().collect(), now_ms);
-            Ok(roster.unaccepted(scope))
+            let roster = ApproverRoster::near(state, &point.view, own, now_ms);
+            Ok(roster.unaccepted(&point.view, scope))
         }
         Scope::Cluster | Scope::Ring(..) => Err(ApiError::field(
             "scope",

@@ -23,6 +23,7 @@ use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
 use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::read_point::ViewAndTime;
 use conclave_service::request::validate;
 use std::sync::Arc;
 
@@ -41,11 +42,8 @@ impl ApprovalsService {
         request: &v1::GetApprovalRequest,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let id = validate::approval_id(&request.id)?;
-        let point = self.ctx.fresh(call).await?;
-        let who = point.authenticate(call)?;
-
-        let (mut approval, key, log_index) = {
-            let snapshot = self.ctx.replica().state();
+        let show = move |ctx: &NodeContext, call: &CallContext, point: &ViewAndTime| {
+            let (who, snapshot) = (point.authenticate(call)?, ctx.replica().state());
             let state = State(&*snapshot);
             let is_seen = |record: &ApprovalRecord| {
                 is_visible_to(&state, &who, record, point.now.rights_ms())
@@ -53,13 +51,21 @@ impl ApprovalsService {
             let record = state.approval(id).filter(is_seen);
             let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
 
-            let mut approval = render::detailed(&state, &point, &record, &who);
+            let mut approval = render::detailed(&state, point, &record, &who);
             if approval.waits_for_caller {
-                approval.context.extend(node_addresses(&record.command(), &**self.ctx.replica()));
+                approval.context.extend(node_addresses(&record.command(), &**ctx.replica()));
             }
 
             let key = render::key_id(&record).and_then(|id| state.key(id));
-            (approval, key, AppliedStateRecords::applied_index(&*snapshot))
+            Ok((approval, key, AppliedStateRecords::applied_index(&*snapshot)))
+        };
+
+        let point = self.ctx.fresh(call).await?;
+        let record = State(&*self.ctx.replica().state()).approval(id);
+        let (mut approval, key, log_index) = match record.is_some_and(|it| it.manifest().is_some())
+        {
+            true => self.ctx.work_on_manifest(call, show).await?,
+            false => show(&self.ctx, call, &point)?,
         };
 
         let impact = approval.key_details.as_mut().and_then(|details| details.impact.as_mut());

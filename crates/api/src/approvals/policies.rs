@@ -260,8 +260,8 @@ fn listed(
     needs: impl Iterator<Item = PolicyInForce>,
 ) -> Vec<v1::ApprovalPolicy> {
     let needs: Vec<_> = needs.collect();
-    let instances = needs.iter().filter_map(|need| state.instance_containing(need.place)).collect();
-    let roster = ApproverRoster::near(state, &point.view, &instances, point.now.rights_ms());
+    let instances = needs.iter().filter_map(|need| state.instance_containing(need.place));
+    let roster = ApproverRoster::near(state, &point.view, instances, point.now.rights_ms());
     // As in the unsatisfiable-policy alarm, count the approvers of a key's policy at instance scope.
     let widened = |need: &PolicyInForce| {
         let instance = Resource::of_scope(state, need.place).instance();

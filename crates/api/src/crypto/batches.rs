@@ -1,5 +1,5 @@
-//! Batches of cryptographic calls. Each item is rate limited and audited as a separate call and fails independently, but
-//! the items share their checks and one audit log write.
+//! Batches of cryptographic calls. Each item is rate limited and audited as a separate call and fails independently, until
+//! a rate limit ends the batch. The items share their checks and one audit log write.
 
 use super::service::CryptoService;
 use conclave_core::audit::attempt::Attempt;

@@ -50,15 +50,16 @@ impl ManifestsService {
         call: &CallContext,
         request: v1::ExportManifestRequest,
     ) -> Result<v1::ExportManifestAnswer, ApiError> {
-        self.apart(call, move |node, call, point| {
-            let records = node.ctx.replica().state();
-            let state = State(&*records);
-            let reach = Reach::of(call, point, &state, &request.instance, false)?;
+        self.ctx
+            .work_on_manifest(call, move |ctx, call, point| {
+                let records = ctx.replica().state();
+                let state = State(&*records);
+                let reach = Reach::of(call, point, &state, &request.instance, false)?;
 
-            let manifest = Some(export::export(&state, &reach)?);
-            Ok(v1::ExportManifestAnswer { manifest, log_index: records.applied_index() })
-        })
-        .await
+                let manifest = Some(export::export(&state, &reach)?);
+                Ok(v1::ExportManifestAnswer { manifest, log_index: records.applied_index() })
+            })
+            .await
     }
 
     async fn diff_manifest(
@@ -119,29 +120,12 @@ impl ManifestsService {
         manifest: v1::Manifest,
         purpose: Purpose,
     ) -> Result<Plan, ApiError> {
-        self.apart(call, move |node, call, point| node.plan_at(call, point, &manifest, purpose))
+        let node = self.clone();
+        self.ctx
+            .work_on_manifest(call, move |_, call, point| {
+                node.plan_at(call, point, &manifest, purpose)
+            })
             .await
-    }
-
-    /// Does `work` after a read barrier, away from the API's threads. A large manifest takes up to a second.
-    async fn apart<T: Send + 'static>(
-        &self,
-        call: &CallContext,
-        work: impl FnOnce(&Self, &CallContext, &ViewAndTime) -> Result<T, ApiError> + Send + 'static,
-    ) -> Result<T, ApiError> {
-        let point = self.ctx.fresh(call).await?;
-        let principal = point.authenticate(call)?.caller().principal();
-        let slot = self.ctx.manifests.acquire(principal).await.ok_or_else(|| {
-            let message = "too many manifests are waiting on this node";
-            ApiError::new(Reason::RateLimited, message, "try again when they are done")
-        })?;
-
-        let (node, call) = (self.clone(), call.clone());
-        let done = self.ctx.spawn_blocking(move || {
-            let _slot = slot;
-            work(&node, &call, &point)
-        });
-        done.await.map_err(|_| ApiError::alarm("the work on a manifest was aborted"))?
     }
 
     /// Generates the material of new keys, and checks the destinations of new subscriptions. Each has the position of its part.

@@ -174,7 +174,7 @@ fn missing_approvers<'a>(
     }
 
     let [before, after] = [state, later].map(|state| match instance {
-        Some(id) => ApproverRoster::near(state, view, &[id].into(), now_ms),
+        Some(id) => ApproverRoster::near(state, view, [id], now_ms),
         None => ApproverRoster::read(state, now_ms),
     });
     let lockout = |need: PolicyInForce| {

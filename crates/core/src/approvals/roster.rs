@@ -11,7 +11,7 @@ use crate::access::exclusive::Exclusion;
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Action;
-use crate::access::{AccessLookup, Resource, shared_logins};
+use crate::access::{Resource, shared_logins};
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::instances::model::InstanceRecord;
 use crate::machine::context::ApplyContext;
@@ -44,20 +44,22 @@ impl<'a> ApproverRoster<'a> {
     pub fn near(
         state: &'a State<'a>,
         view: &StateView,
-        instances: &BTreeSet<InstanceId>,
+        instances: impl IntoIterator<Item = InstanceId>,
         now_ms: u64,
     ) -> ApproverRoster<'a> {
+        let instances = BTreeSet::from_iter(instances);
         let grants = instances.iter().flat_map(|id| state.grants_on(id.0, usize::MAX));
         let mut subjects = view.subjects_near(instances.iter().copied());
         subjects.extend(grants.map(|grant| grant.subject));
-        let ids = view.principals_of(subjects);
 
-        let principals = ids.iter().filter_map(|id| state.principal(*id)).collect();
-        let live = |id: PrincipalId| {
-            let tokens = view.tokens_of(id).filter_map(|token| state.token(token.id));
-            (id, tokens.filter(|token| token.is_live_api_token(now_ms)).collect())
+        let holders = view.principals_of(subjects).into_iter().filter_map(|id| state.principal(id));
+        let people: Vec<_> = holders.filter(PrincipalRecord::can_approve).collect();
+        let live = |who: &PrincipalRecord| {
+            let tokens = view.tokens_of(who.id).filter_map(|token| state.token(token.id));
+            (who.id, tokens.filter(|token| token.is_live_api_token(now_ms)).collect())
         };
-        Self::of(state, principals, ids.into_iter().map(live).collect(), now_ms)
+        let tokens = people.iter().map(live).collect();
+        Self::of(state, people, tokens, now_ms)
     }
 
     fn of(
@@ -102,7 +104,7 @@ impl<'a> ApproverRoster<'a> {
     }
 
     /// The entitlements of potential voters that the policies in `scope` (an instance or key) have not accepted.
-    pub fn unaccepted(&self, scope: Scope) -> Vec<Entitlement> {
+    pub fn unaccepted(&self, view: &StateView, scope: Scope) -> Vec<Entitlement> {
         let needs = in_force_within(self.state, scope);
         let near = self.bindings.iter().filter(|(at, _)| overlaps(self.state, **at, scope));
         let mut found = BTreeSet::new();
@@ -118,22 +120,19 @@ impl<'a> ApproverRoster<'a> {
                 );
             }
         }
-        if let Scope::Instance(instance) = scope
-            && self.state.exclusive_since(instance).is_some()
-        {
-            found.extend(self.excluded_users(instance));
+        if let Scope::Instance(instance) = scope {
+            found.extend(self.excluded_users(view, instance));
         }
         found.into_iter().collect()
     }
 
     /// The entitlements that keep principals from using keys in an instance, because its policy is exclusive.
-    fn excluded_users(&self, instance: InstanceId) -> Vec<Entitlement> {
+    fn excluded_users(&self, view: &StateView, instance: InstanceId) -> Vec<Entitlement> {
         let (state, on) = (self.state, Resource::Instance(instance));
-        let mut tokens = state.tokens(None, usize::MAX);
-        tokens.retain(|token| token.over_ms.is_none() && token.session.is_none());
+        let holders = view.principals_of(view.subjects_near([instance])).into_iter();
 
         let mut found = Vec::new();
-        for who in state.principals(None, usize::MAX).iter().filter(|who| !who.disabled) {
+        for who in holders.filter_map(|id| state.principal(id)).filter(|who| !who.disabled) {
             let Some(exclusion) = Exclusion::of(state, Action::Decrypt, on, who.id) else { break };
             let mut bindings = bindings_with_groups(state, &Subject::Principal(who.id));
             bindings.retain(|it| {
@@ -145,7 +144,8 @@ impl<'a> ApproverRoster<'a> {
             }
 
             let logins = who.credentials().filter(|it| it.signing_key().is_none());
-            let own_tokens = tokens.iter().filter(|token| token.principal == who.id);
+            let own_tokens =
+                view.tokens_of(who.id).filter(|it| it.over_ms.is_none() && it.session.is_none());
             found.extend(bindings.iter().flat_map(|it| exclusion.of_binding(it)));
             found.extend(logins.flat_map(|it| exclusion.of_login(&it)));
             found.extend(own_tokens.flat_map(|it| exclusion.of_token(it)));

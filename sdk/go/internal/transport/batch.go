@@ -29,7 +29,7 @@ func (c Caller) exchangeBatch(ctx context.Context, method string, request, answe
 	limited := refusedItems(answer, conclaveerr.RateLimited)
 	accepted := resultsOf(answer).Len() - len(limited)
 	for len(limited) > 0 && timeLeft(ctx) > 2*itemPause && Sleep(ctx, itemPause) {
-		// The node audits each refusal, so send little more than it has just accepted.
+		// Refused items only cost work, so send little more than the node has just accepted.
 		positions := limited[:min(len(limited), 2*accepted+1)]
 		retried := reflect.New(reflect.TypeOf(answer).Elem()).Interface()
 		if c.exchangeItems(ctx, method, withItems(request, positions), retried) != nil {

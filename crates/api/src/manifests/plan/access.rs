@@ -192,7 +192,7 @@ impl Planner<'_> {
             }
         };
 
-        let is_known = !self.members(&entry.group).is_empty()
+        let is_known = self.reach.point.view.group_members(&entry.group).any(export::is_described)
             || self.described.contains(&Described::Named("group", entry.group.clone()));
         if !is_known
             && !entry.group.is_empty()

@@ -79,7 +79,7 @@ impl Client {
         {
             sleep(PAUSE).await;
 
-            // The node audits each refusal, so send little more than it has just accepted.
+            // Refused items only cost work, so send little more than the node has just accepted.
             let positions = &limited[..limited.len().min(2 * accepted + 1)];
             let client = self.with_timeout(end.saturating_duration_since(Instant::now()));
             // The items that have succeeded must not be lost to a later error.

@@ -97,7 +97,8 @@ impl BulkSelection {
 impl ChangeKeys {
     /// Whether the keys' policies have enough approvers whose roles cover the whole scope at `now_ms`.
     pub fn has_approvers(&self, state: &State<'_>, view: &StateView, now_ms: u64) -> bool {
-        let roster = ApproverRoster::near(state, view, &[self.instance].into(), now_ms);
+        let roster =
+            std::cell::LazyCell::new(|| ApproverRoster::near(state, view, [self.instance], now_ms));
         let need = |policy: &ApprovalPolicy| PolicyInForce::of(self.scope(), policy.clone());
         self.policies.iter().all(|policy| roster.shortfall(&need(policy)) == 0)
     }

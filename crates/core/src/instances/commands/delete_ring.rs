@@ -71,10 +71,8 @@ impl CommandRules for DeleteRing {
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
-        let scope = Scope::Ring(self.instance, self.ring);
-        let bindings = effects.state.bindings(usize::MAX);
-
-        bindings.iter().any(|binding| binding.grant.scope == scope).then(|| {
+        let has_bindings = !effects.state.grants_on(self.ring.0, 1).is_empty();
+        has_bindings.then(|| {
             "The key ring's role bindings will be removed. A new key ring with the same name will not have them.".to_owned()
         })
     }

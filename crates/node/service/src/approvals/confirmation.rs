@@ -4,6 +4,7 @@ use super::{command_description, lockout};
 use crate::error::ApiError;
 use crate::request::call_context::{CallContext, IdempotencyKey};
 use crate::request::node_context::NodeContext;
+use crate::request::view_and_time::ViewAndTime;
 use conclave_core::access;
 use conclave_core::approvals::lockout::{caused_by, is_possible};
 use conclave_core::machine::command::Command;
@@ -14,30 +15,56 @@ use conclave_core::machine::idempotency::stored_response;
 use conclave_core::machine::outcome::Refusal;
 use conclave_core::state::State;
 use conclave_formats::{Reason, metadata};
+use std::sync::Arc;
 
 /// Fails with the consequences of `command`, if it has any that the caller has not accepted. A retry passes, and so does a
 /// command that will be refused for another reason, so that the state machine answers and records them as usual.
 pub(crate) async fn check(
-    ctx: &NodeContext,
+    ctx: &Arc<NodeContext>,
     call: &CallContext,
     idempotency: IdempotencyKey,
     caller: &Caller,
     command: &Command,
 ) -> Result<(), ApiError> {
-    let dry_run = |now| {
-        DryRun::default().execute(&*ctx.replica().state(), now, caller, command, call.accepted)
+    // Most changes have no consequences, and should not wait for a read barrier.
+    let (may_matter, has_manifest) = {
+        let (records, now) = (ctx.replica().state(), ctx.local().now);
+        let state = State(&*records);
+        let has_manifest = match command {
+            Command::Approve(vote) => {
+                state.approval(vote.approval).is_some_and(|it| it.manifest().is_some())
+            }
+            _ => matches!(command, Command::ApplyManifest(_)),
+        };
+        let dry_run = || DryRun::default().execute(&*records, now, caller, command, call.accepted);
+        let may_matter = has_manifest
+            || is_possible(command)
+            || irreversible(&state, command, now.at_ms).is_some()
+            || matches!(dry_run(), Err(Refusal::Unaccepted { .. }));
+        (may_matter, has_manifest)
     };
 
-    // Most changes have no consequences, and should not wait for a read barrier.
-    let now = ctx.local().now;
-    let may_matter = is_possible(command)
-        || irreversible(&State(&*ctx.replica().state()), command, now.at_ms).is_some()
-        || matches!(dry_run(now), Err(Refusal::Unaccepted { .. }));
-    if !may_matter {
-        return Ok(());
+    if has_manifest {
+        let (caller, command) = (caller.clone(), command.clone());
+        ctx.work_on_manifest(call, move |ctx, call, point| {
+            check_at(ctx, call, point, idempotency, &caller, &command)
+        })
+        .await
+    } else if may_matter {
+        check_at(ctx, call, &ctx.fresh(call).await?, idempotency, caller, command)
+    } else {
+        Ok(())
     }
+}
 
-    let point = ctx.fresh(call).await?;
+fn check_at(
+    ctx: &NodeContext,
+    call: &CallContext,
+    point: &ViewAndTime,
+    idempotency: IdempotencyKey,
+    caller: &Caller,
+    command: &Command,
+) -> Result<(), ApiError> {
     let records = ctx.replica().state();
     let state = State(&*records);
     if stored_response(&state, caller.principal(), idempotency.id, idempotency.digest).is_some() {
@@ -50,22 +77,23 @@ pub(crate) async fn check(
     let lockouts = caused_by(&state, &point.view, point.now, &who, command);
     let found = [
         (Consequence::Irreversible, irreversible(&state, command, point.now.at_ms)),
-        (Consequence::Lockout, lockout::describe(&state, &point, &lockouts)),
+        (Consequence::Lockout, lockout::describe(&state, point, &lockouts)),
     ];
     let found: Vec<_> = found.into_iter().filter_map(|(kind, text)| Some((kind, text?))).collect();
 
-    let error = match dry_run(point.now) {
-        Err(refusal @ Refusal::Unaccepted { .. }) => ApiError::from(refusal),
-        Ok(_) if !found.is_empty() => {
-            let texts: Vec<_> = found.iter().map(|(_, text)| text.as_str()).collect();
-            let next = format!(
-                "to make the change, send it again without the header {}",
-                metadata::CONFIRM_FIRST
-            );
-            ApiError::new(Reason::PolicyInvalid, texts.join(" "), next)
-        }
-        _ => return Ok(()),
-    };
+    let error =
+        match DryRun::default().execute(&*records, point.now, caller, command, call.accepted) {
+            Err(refusal @ Refusal::Unaccepted { .. }) => ApiError::from(refusal),
+            Ok(_) if !found.is_empty() => {
+                let texts: Vec<_> = found.iter().map(|(_, text)| text.as_str()).collect();
+                let next = format!(
+                    "to make the change, send it again without the header {}",
+                    metadata::CONFIRM_FIRST
+                );
+                ApiError::new(Reason::PolicyInvalid, texts.join(" "), next)
+            }
+            _ => return Ok(()),
+        };
     Err(found
         .into_iter()
         .fold(error.held_back(), |error, (kind, text)| error.with(kind.name(), text)))

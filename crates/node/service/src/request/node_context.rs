@@ -39,7 +39,7 @@ use std::time::Duration;
 const WEBHOOK_CHECKS: SlotLimits = SlotLimits { running: 4, waiting: 1_024, per_owner: 64 };
 /// Each report reads the whole log, and they share one budget of memory, so they take turns.
 const INSTANCE_REPORTS: SlotLimits = SlotLimits { running: 1, waiting: 64, per_owner: 2 };
-/// The plan of a large manifest occupies a thread for up to a second.
+/// Two run at once, so that one large manifest does not hold up all others.
 const MANIFESTS: SlotLimits = SlotLimits { running: 2, waiting: 256, per_owner: 16 };
 
 /// Node-wide context for request handlers: configuration, clock, latest view, replica and read barriers.
@@ -68,8 +68,8 @@ pub struct NodeContext {
     pub webhook_checks: FairSlots<PrincipalId>,
     /// The reports that this node computes for teams.
     pub instance_reports: FairSlots<InstanceId>,
-    /// The manifests that this node exports or plans.
-    pub manifests: FairSlots<PrincipalId>,
+    /// The work on manifests, by team or principal.
+    pub(super) manifests: FairSlots<uuid::Uuid>,
     /// The progress of this node's erasure pass.
     pub(crate) erasure_pass: Arc<PassTracker>,
     /// The open `WatchKeys` streams.
@@ -142,7 +142,7 @@ impl NodeContext {
     }
 
     /// Starts work that may block, on another thread unless the node is [single-threaded](ApiConfig::single_threaded).
-    pub fn spawn_blocking<T: Send + 'static>(
+    pub(crate) fn spawn_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> tokio::task::JoinHandle<T> {

@@ -23,9 +23,9 @@ use std::ops::Bound::Unbounded;
 
 fn unaccepted(script: &ScriptedCluster, scope: Scope) -> Vec<Entitlement> {
     let (state, view) = (script.machine.state(), &script.machine.view);
-    let instance = state.instance_containing(scope).into_iter().collect();
-    let found = ApproverRoster::near(&state, view, &instance, script.now_ms).unaccepted(scope);
-    assert_eq!(found, ApproverRoster::read(&state, script.now_ms).unaccepted(scope));
+    let instance = state.instance_containing(scope);
+    let found = ApproverRoster::near(&state, view, instance, script.now_ms).unaccepted(view, scope);
+    assert_eq!(found, ApproverRoster::read(&state, script.now_ms).unaccepted(view, scope));
     found
 }
 

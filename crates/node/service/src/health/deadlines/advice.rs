@@ -59,15 +59,13 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
 pub(crate) struct Advisor<'a> {
     state: &'a State<'a>,
     point: &'a ViewAndTime,
-    /// The latest expiry among each principal's API tokens.
-    latest_tokens: OnceCell<BTreeMap<PrincipalId, u64>>,
     /// The instances under whose policies each token can vote.
     voting_tokens: OnceCell<BTreeMap<TokenId, BTreeSet<Scope>>>,
 }
 
 impl<'a> Advisor<'a> {
     pub(crate) fn new(state: &'a State<'a>, point: &'a ViewAndTime) -> Self {
-        Self { state, point, latest_tokens: OnceCell::new(), voting_tokens: OnceCell::new() }
+        Self { state, point, voting_tokens: OnceCell::new() }
     }
 
     /// Describes a deadline. `detail` is that of its calendar entry, or describes a share's custodian, if known. A key's
@@ -169,7 +167,7 @@ impl<'a> Advisor<'a> {
     /// Returns the steps between the creation of a token and the revocation of the one that it replaces. A tenant's policy
     /// counts no token that an Administrator has created since it was set, until its approvers accept that token.
     fn handover(&self, old: &TokenRecord) -> String {
-        let voting = self.voting_tokens.get_or_init(|| {
+        let find_voting = || {
             let mut voting = BTreeMap::<_, BTreeSet<_>>::new();
             visit_voters(self.state, self.point.now.rights_ms(), &mut |need, voters| {
                 let is_of_tenant = need.source == ApprovalPolicySource::Tenant;
@@ -180,23 +178,19 @@ impl<'a> Advisor<'a> {
                 }
             });
             voting
-        });
-        let Some(scopes) = voting.get(&old.id) else { return "switch to it,".to_owned() };
+        };
+        let person = self.state.principal(old.principal).filter(|it| it.can_approve());
+        let scopes = person.and_then(|_| self.voting_tokens.get_or_init(find_voting).get(&old.id));
+        let Some(scopes) = scopes else { return "switch to it,".to_owned() };
         let accepts =
             scopes.iter().map(|scope| format!(" {};", self.accept(*scope, old.principal)));
         format!("while the old token still works:{}", accepts.collect::<String>())
     }
 
     fn has_token_beyond(&self, owner: PrincipalId, at_ms: u64) -> bool {
-        let latest = self.latest_tokens.get_or_init(|| {
-            let tokens = self.state.tokens(None, usize::MAX).into_iter();
-            let usable = tokens.filter(|it| it.is_api_token() && !it.revoked);
-            let mut ends: Vec<_> =
-                usable.map(|it| (it.principal, it.expires_at_ms.unwrap_or(u64::MAX))).collect();
-            ends.sort_unstable();
-            ends.into_iter().collect()
-        });
-        latest.get(&owner).is_some_and(|end_ms| *end_ms > at_ms)
+        let mut usable =
+            self.point.view.tokens_of(owner).filter(|it| it.is_api_token() && !it.revoked);
+        usable.any(|it| it.expires_at_ms.unwrap_or(u64::MAX) > at_ms)
     }
 
     /// A principal as a command-line argument. A name that begins with a dash would be read as an option.

@@ -34,6 +34,7 @@ impl ClusterHealth {
         self.ctx.prepare(call, &point).await;
         let who = point.judge(call, Action::Status)?;
         let reports = self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await;
+        call.turn(&point).await;
         let (calendar, now) = (self.calendar(&reports), point.now);
         let held = HeldRoles::of(&*point.view, &who, now.rights_ms());
         let snapshot = self.ctx.replica().state();

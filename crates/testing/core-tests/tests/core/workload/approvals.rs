@@ -126,7 +126,8 @@ impl Workload {
     pub(super) fn accept_approvers(&mut self) -> (Caller, Command) {
         let key = self.key_where(KeyAction::SetPolicy, |key| key.approvals.is_some());
         let scope = key.map_or(Scope::Instance(home()), |key| Scope::Key(key.id));
-        let entitlements = ApproverRoster::read(&self.state(), self.now_ms()).unaccepted(scope);
+        let entitlements = ApproverRoster::read(&self.state(), self.now_ms())
+            .unaccepted(&self.cluster.machine.view, scope);
         if entitlements.is_empty() {
             return (caller_named("admin"), create_token("mia", &self.text(), 400 * DAY));
         }

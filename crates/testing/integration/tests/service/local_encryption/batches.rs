@@ -99,9 +99,15 @@ async fn a_call_takes_one_barrier_and_an_item_one_unit_of_a_quota() {
     assert!(tenant.reads(&tenant.generate().await.unwrap()).await);
     tenant.index("email").await.unwrap();
     tenant.derived().await;
-    let results: Vec<_> = tenant.fetch_all(tenants(tenant, 3)).await.iter().map(summary).collect();
+    let results: Vec<_> = tenant.fetch_all(tenants(tenant, 4)).await.iter().map(summary).collect();
 
-    assert_eq!(results, ["derived", "derived", "RATE_LIMITED"]);
+    assert_eq!(results, ["derived", "derived", "RATE_LIMITED", "RATE_LIMITED"]);
+    let audited = world.node.cluster.nodes[0].journal.take();
+    assert_eq!(
+        audited.iter().filter(|it| it.version.is_none()).count(),
+        1,
+        "only the first refusal"
+    );
     assert_eq!(barriers.load(Ordering::SeqCst), 5);
 }
 
