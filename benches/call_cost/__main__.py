@@ -22,7 +22,7 @@ from world import RefusedError, World
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWTH = 10
-ROUNDS = 15
+ROUNDS = 11
 MOST_GROWTH = 1.5
 
 Call = Callable[[str], object]

@@ -736,8 +736,7 @@ func (s CryptoService) Random(ctx context.Context, request *conclavev1.RandomReq
 }
 
 // Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item
-// does not affect the others, unless a rate limit refuses it. The remaining items then get the same refusal, without an
-// audit record. The request can be at most 1 MiB.
+// does not affect the others. The request can be at most 1 MiB.
 func (s CryptoService) BatchEncrypt(ctx context.Context, request *conclavev1.BatchEncryptRequest) (*conclavev1.BatchEncryptAnswer, error) {
 	return invoke[conclavev1.BatchEncryptAnswer](ctx, s.caller, "Crypto/BatchEncrypt", transport.Read, orEmpty(request))
 }

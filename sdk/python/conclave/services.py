@@ -469,7 +469,7 @@ class Crypto(Service):
         return self._call("Crypto/Random", Effect.NONE, v1.RandomRequest(bytes=bytes), v1.RandomAnswer)
 
     def batch_encrypt(self, *, items: list[v1.EncryptRequest] | None = None) -> v1.BatchEncryptAnswer:
-        """Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item does not affect the others, unless a rate limit refuses it. The remaining items then get the same refusal, without an audit record. The request can be at most 1 MiB."""
+        """Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item does not affect the others. The request can be at most 1 MiB."""
         return self._call("Crypto/BatchEncrypt", Effect.NONE, v1.BatchEncryptRequest(items=items or []), v1.BatchEncryptAnswer)
 
     def batch_decrypt(self, *, items: list[v1.DecryptRequest] | None = None) -> v1.BatchDecryptAnswer:

@@ -1,5 +1,5 @@
-//! Batches of cryptographic calls. Each item is rate limited and audited as a separate call and fails independently, until
-//! a rate limit ends the batch. The items share their checks and one audit log write.
+//! Batches of cryptographic calls. Each item is rate limited and audited as a separate call and fails independently, but
+//! the items share their checks and one audit log write.
 
 use super::service::CryptoService;
 use conclave_core::audit::attempt::Attempt;
@@ -68,8 +68,6 @@ impl CryptoService {
         mut draft: AuditDraft,
         use_it: impl AsyncFnOnce(&CallContext, &mut AuditDraft) -> Result<Unaudited<T>, ApiError>,
     ) -> Result<T, ApiError> {
-        batch.map_or(Ok(()), |batch| batch.goes_on())?;
-
         let call = |()| batch.map_or_else(|| self.ctx.call(request), BatchItems::item);
         let outcome = match draft.requested(request).and_then(call) {
             Ok(call) => {
@@ -78,9 +76,12 @@ impl CryptoService {
             }
             Err(error) => Err(error),
         };
-        if let (Some(batch), Err(error)) = (batch, &outcome) {
-            batch.note(error);
-        }
+        let outcome = match outcome {
+            Err(error) if batch.is_some_and(|batch| batch.repeats_limit(&error)) => {
+                return Err(error);
+            }
+            outcome => outcome,
+        };
         self.journal.outcome(draft.ends(&*self.ctx.clock, outcome)).await
     }
 

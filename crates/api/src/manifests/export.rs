@@ -14,8 +14,8 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::{Algorithm, Grant, Scope, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
-use conclave_formats::KeyKind;
 use conclave_formats::signature::jws_algorithms;
+use conclave_formats::{KeyKind, Reason};
 use conclave_proto::v1;
 use conclave_service::access::render::restriction;
 use conclave_service::backup::scheduled;
@@ -28,7 +28,14 @@ pub(super) fn export(state: &State<'_>, reach: &Reach<'_>) -> Result<v1::Manifes
         v1::Manifest { instance: reach.instance.clone().unwrap_or_default(), ..Default::default() };
     let instances = reach.instances(state);
     if let (Some(name), []) = (&reach.instance, &instances[..]) {
-        return Err(ApiError::not_found(ObjectKind::Instance, name));
+        return Err(match state.instance_named(name) {
+            Some(_) => ApiError::new(
+                Reason::KeyState,
+                format!("the instance {name} is closed"),
+                "reopen it first",
+            ),
+            None => ApiError::not_found(ObjectKind::Instance, name),
+        });
     }
     for instance in &instances {
         reach.read_keys(instance.id)?;

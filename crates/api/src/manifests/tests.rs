@@ -70,6 +70,20 @@ async fn one_principal_cannot_fill_the_queue_of_manifests() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_export_of_a_closed_instance_says_that_it_is_closed() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    admin.instance("shop", v1::PolicyChange::default()).await;
+    let instance = || "shop".to_owned();
+    admin
+        .close_instance(v1::CloseInstanceRequest { instance: instance(), ..Default::default() })
+        .await
+        .unwrap();
+
+    let refused = admin.export_manifest(v1::ExportManifestRequest { instance: instance() }).await;
+    assert!(refused.unwrap_err().message().contains("is closed"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_changes_fill_a_request_sooner() {
     let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     let mut manifest = keys(MANIFEST_PARTS, "");

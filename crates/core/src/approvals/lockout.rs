@@ -3,9 +3,11 @@
 use super::dual_control;
 use super::removal::{self, authority};
 use super::request_record::ApprovalRecord;
-use super::requirements::{ApprovalPolicySource, PolicyInForce, needs_acceptance};
+use super::requirements::{
+    ApprovalPolicySource, PolicyInForce, bindings_with_groups, needs_acceptance,
+};
 use super::roster::{ApproverRoster, all_policies, policies_of};
-use crate::access::grant::Scope;
+use crate::access::grant::{Scope, Subject};
 use crate::access::issuers::IssuerRecord;
 use crate::access::roles::{Action, Role};
 use crate::access::{self, Authenticated, role_holders};
@@ -65,10 +67,9 @@ pub fn caused_by(
     let Some(records) = records_after(state, now, who, command) else { return BTreeSet::new() };
     let (later, now_ms) = (State(&records), now.rights_ms());
 
-    // A change within an instance leaves all other policies and the cluster-wide roles as they are.
-    let instance = state.instance_containing(command.scope(state));
-    let mut lockouts = missing_approvers([state, &later], view, instance, now_ms);
-    if instance.is_none() {
+    let instances = instances_at_risk(state, command);
+    let mut lockouts = missing_approvers([state, &later], view, instances.as_ref(), now_ms);
+    if instances.is_none() {
         lockouts.extend(lost_roles(state, &later, now_ms).into_iter().map(Lockout::LastHolder));
     }
 
@@ -77,6 +78,35 @@ pub fn caused_by(
         lockouts.insert(Lockout::OwnCredential);
     }
     lockouts
+}
+
+/// Returns the instances whose policies a command can leave short of approvers. `None` if it can also affect the policy or
+/// the roles of the cluster, in which case every principal must be read.
+fn instances_at_risk(state: &State<'_>, command: &Command) -> Option<BTreeSet<InstanceId>> {
+    let only_adds = |part: &Command| match part {
+        Command::AddCredential(_)
+        | Command::CreatePrincipal(_)
+        | Command::CreateRing(_)
+        | Command::CreateToken(_)
+        | Command::SetHomeRing(_)
+        | Command::SetMail(_) => true,
+        Command::BindRole(bind) => state.binding(&bind.grant).is_none(),
+        Command::SetGroupMember(set) => set.member,
+        Command::SetSuspension(set) => !set.suspended,
+        _ => false,
+    };
+    if command.access_parts().iter().all(only_adds) {
+        return Some(BTreeSet::new());
+    }
+    if let Some(instance) = state.instance_containing(command.scope(state)) {
+        return Some([instance].into());
+    }
+
+    // A user of an issuer may have cluster-wide roles through groups that only the issuer knows.
+    let loser = state.principal(removal::loser(state, command)?)?;
+    let loser = Some(loser).filter(|it| it.credentials().all(|login| login.issuer().is_none()))?;
+    let bindings = bindings_with_groups(state, &Subject::Principal(loser.id));
+    bindings.iter().map(|it| state.instance_containing(it.grant.scope)).collect()
 }
 
 /// Returns the worst state to which a command can lead, unless it is refused or of a harmless kind.
@@ -158,23 +188,23 @@ fn may_remove_administrator(state: &State<'_>, now_ms: u64, command: &Command) -
         || removal::may_affect_administrator(state, command, now_ms)
 }
 
-/// Returns the policies of `instance`, or else of the whole cluster, that lack more approvers in `later` than in `state`.
+/// Returns the policies of `instances`, or else of the whole cluster, that lack more approvers in `later` than in `state`.
 fn missing_approvers<'a>(
     [state, later]: [&'a State<'a>; 2],
     view: &StateView,
-    instance: Option<InstanceId>,
+    instances: Option<&BTreeSet<InstanceId>>,
     now_ms: u64,
 ) -> BTreeSet<Lockout> {
-    let [present, wanted]: [BTreeSet<_>; 2] = [state, later].map(|state| match instance {
-        Some(id) => policies_of(state, state.instance(id)).collect(),
+    let [present, wanted]: [BTreeSet<_>; 2] = [state, later].map(|state| match instances {
+        Some(ids) => policies_of(state, ids.iter().filter_map(|id| state.instance(*id))).collect(),
         None => all_policies(state).collect(),
     });
     if !needs_acceptance(state) || wanted.is_empty() {
         return BTreeSet::new();
     }
 
-    let [before, after] = [state, later].map(|state| match instance {
-        Some(id) => ApproverRoster::near(state, view, [id], now_ms),
+    let [before, after] = [state, later].map(|state| match instances {
+        Some(ids) => ApproverRoster::near(state, view, ids.iter().copied(), now_ms),
         None => ApproverRoster::read(state, now_ms),
     });
     let lockout = |need: PolicyInForce| {

@@ -14375,8 +14375,7 @@ pub mod crypto_client {
             self.inner.unary(req, path, codec).await
         }
         /// Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item
-        /// does not affect the others, unless a rate limit refuses it. The remaining items then get the same refusal, without an
-        /// audit record. The request can be at most 1 MiB.
+        /// does not affect the others. The request can be at most 1 MiB.
         pub async fn batch_encrypt(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchEncryptRequest>,
@@ -15082,8 +15081,7 @@ pub mod crypto_server {
             request: tonic::Request<super::RandomRequest>,
         ) -> std::result::Result<tonic::Response<super::RandomAnswer>, tonic::Status>;
         /// Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item
-        /// does not affect the others, unless a rate limit refuses it. The remaining items then get the same refusal, without an
-        /// audit record. The request can be at most 1 MiB.
+        /// does not affect the others. The request can be at most 1 MiB.
         async fn batch_encrypt(
             &self,
             request: tonic::Request<super::BatchEncryptRequest>,

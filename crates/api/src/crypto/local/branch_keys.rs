@@ -58,15 +58,6 @@ impl CryptoService {
         let mut pending = Vec::new();
         let mut bytes = 0;
         for item in &items {
-            if let Some(Err(limited)) = batch.as_ref().map(|batch| batch.goes_on()) {
-                bytes += ItemResult::Refused(refusal(&limited)).encoded_len();
-                pending.push(Either::Left(ready(Err(limited))));
-                if bytes >= RESULT_BYTES {
-                    break;
-                }
-                continue;
-            }
-
             let mut draft = new_draft(item);
             let call =
                 |()| batch.as_ref().map_or_else(|| self.ctx.call(&request), BatchItems::item);
@@ -87,9 +78,11 @@ impl CryptoService {
                 Ok(Issued::Nothing(result)) => Either::Left(ready(Ok(counted(result)))),
                 Ok(Issued::Keys(result)) => Either::Right(audited(Ok(result.map(counted)))),
                 Err(error) => {
-                    batch.iter().for_each(|batch| batch.note(&error));
                     counted(ItemResult::Refused(refusal(&error)));
-                    Either::Right(audited(Err(error)))
+                    match batch.as_ref().is_some_and(|batch| batch.repeats_limit(&error)) {
+                        true => Either::Left(ready(Err(error))),
+                        false => Either::Right(audited(Err(error))),
+                    }
                 }
             });
 

@@ -38,7 +38,7 @@ async fn a_right_to_one_key_does_not_extend_to_the_next() {
 }
 
 #[tokio::test]
-async fn the_first_item_beyond_the_quota_ends_the_batch() {
+async fn the_items_beyond_a_quota_leave_one_record_and_spare_other_instances() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     let quota = v1::SetQuotaRequest {
@@ -48,11 +48,14 @@ async fn the_first_item_beyond_the_quota_ends_the_batch() {
         keys: None,
     };
     admin.set_quota(quota).await.unwrap();
+    admin.instance("free", v1::PolicyChange::default()).await;
+    let other = admin.key("free/orders").await;
     cluster.nodes[0].journal.take();
 
-    let expected = [vec![key.as_str(); 3], vec!["RATE_LIMITED"; 97]].concat();
-    assert_eq!(outcomes(&admin, &["orders"; 100]).await, expected);
-    assert_eq!(cluster.nodes[0].journal.take().len(), 4);
+    let keys = [vec!["orders"; 100], vec!["free/orders"]].concat();
+    let expected = [vec![key.as_str(); 3], vec!["RATE_LIMITED"; 97], vec![&other]].concat();
+    assert_eq!(outcomes(&admin, &keys).await, expected);
+    assert_eq!(cluster.nodes[0].journal.take().len(), 5);
 }
 
 #[tokio::test]

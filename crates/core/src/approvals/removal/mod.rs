@@ -47,6 +47,21 @@ pub(crate) fn is_permanent(state: &State<'_>, principal: PrincipalId, now_ms: u6
     }
 }
 
+/// The principal from which a command only takes something, if it is a single one.
+pub(super) fn loser(state: &State<'_>, command: &Command) -> Option<PrincipalId> {
+    match Removal::of(state, command)? {
+        Removal::Principal(id)
+        | Removal::OtherRights(id)
+        | Removal::Credential(id, _)
+        | Removal::Membership(id, _) => Some(id),
+        Removal::Token(token) => Some(token.principal),
+        Removal::Binding(_)
+        | Removal::Issuer(_)
+        | Removal::CertificateKey(_)
+        | Removal::Nothing => None,
+    }
+}
+
 /// Whether a command only takes rights away, and there are any to take.
 pub(super) fn takes_away(state: &State<'_>, command: &Command) -> bool {
     Removal::of(state, command).is_some_and(|removal| !removal.is_done(state))

@@ -4,7 +4,7 @@ use super::{command_description, lockout};
 use crate::error::ApiError;
 use crate::request::call_context::{CallContext, IdempotencyKey};
 use crate::request::node_context::NodeContext;
-use crate::request::view_and_time::ViewAndTime;
+use crate::request::read_point::ViewAndTime;
 use conclave_core::access;
 use conclave_core::approvals::lockout::{caused_by, is_possible};
 use conclave_core::machine::command::Command;

@@ -5,23 +5,27 @@ use super::call_context::CallContext;
 use super::node_context::NodeContext;
 use crate::error::ApiError;
 use conclave_formats::Reason;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 /// The call that carries a batch, and what its items share.
 pub struct BatchItems {
     call: CallContext,
     shared: Arc<CallBatch>,
     has_items: AtomicBool,
-    /// The first refusal of an item by a rate limit.
-    limited: OnceLock<ApiError>,
+    has_met_limit: AtomicBool,
 }
 
 impl BatchItems {
     /// Waits for the read barrier of the batch that `call` carries.
     pub async fn begin(node: &NodeContext, call: CallContext) -> Arc<Self> {
         let shared = Arc::new(CallBatch::new(node.fresh(&call).await));
-        Arc::new(Self { call, shared, has_items: AtomicBool::new(false), limited: OnceLock::new() })
+        Arc::new(Self {
+            call,
+            shared,
+            has_items: AtomicBool::new(false),
+            has_met_limit: AtomicBool::new(false),
+        })
     }
 
     /// Waits for the turn of the next few items.
@@ -31,16 +35,11 @@ impl BatchItems {
         }
     }
 
-    /// Notes the error of an item. If it is a rate limit, the remaining items get it too, without any work or audit record.
-    pub fn note(&self, error: &ApiError) {
-        if error.reason() == Some(Reason::RateLimited) {
-            self.limited.get_or_init(|| error.clone());
-        }
-    }
-
-    /// Fails if a rate limit has ended the batch.
-    pub fn goes_on(&self) -> Result<(), ApiError> {
-        self.limited.get().cloned().map_or(Ok(()), Err)
+    /// Whether a rate limit has refused this item and an earlier one. Only the first gets an audit record, which costs as much
+    /// as the work that was refused.
+    pub fn repeats_limit(&self, error: &ApiError) -> bool {
+        error.reason() == Some(Reason::RateLimited)
+            && self.has_met_limit.swap(true, Ordering::Relaxed)
     }
 
     /// Returns the context of the next item, and counts it against the rate limit of its source.

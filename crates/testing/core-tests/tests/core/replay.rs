@@ -211,10 +211,22 @@ fn a_teams_lockout_is_predicted_without_reading_other_teams() {
         s.admin().send(ask_for(own, ApprovalPreset::DualDelete)).unwrap();
 
         let counted = ReadCountingRecords { records: &s.machine.records, reads: Cell::new(0) };
-        let (admin, removal) = (authenticated(&s, "admin"), unbind(of_group()));
-        let found =
-            lockout::caused_by(&State(&counted), &s.machine.view, s.time(), &admin, &removal);
-        assert_eq!(Vec::from_iter(found), [Lockout::Approvers { place: own, needed: 2, left: 1 }]);
+        let admin = authenticated(&s, "admin");
+        let predicted = |command| {
+            Vec::from_iter(lockout::caused_by(
+                &State(&counted),
+                &s.machine.view,
+                s.time(),
+                &admin,
+                &command,
+            ))
+        };
+        for removal in
+            [unbind(of_group()), leave("shop", "ann"), revoke("ann"), disable_principal("ann")]
+        {
+            assert_eq!(predicted(removal), [Lockout::Approvers { place: own, needed: 2, left: 1 }]);
+        }
+        assert_eq!(predicted(create_token("admin", "second", DAY)), []);
         counted.reads.get()
     });
     assert_eq!(reads[0], reads[1]);

@@ -179,7 +179,7 @@ impl<'a> Advisor<'a> {
             });
             voting
         };
-        let person = self.state.principal(old.principal).filter(|it| it.can_approve());
+        let person = self.state.principal(old.principal).filter(|it| it.instance.is_none());
         let scopes = person.and_then(|_| self.voting_tokens.get_or_init(find_voting).get(&old.id));
         let Some(scopes) = scopes else { return "switch to it,".to_owned() };
         let accepts =
