@@ -75,7 +75,7 @@ async fn the_export_of_a_closed_instance_says_that_it_is_closed() {
     admin.instance("shop", v1::PolicyChange::default()).await;
     let instance = || "shop".to_owned();
     admin
-        .close_instance(v1::CloseInstanceRequest { instance: instance(), ..Default::default() })
+        .close_instance(v1::InstanceRequest { instance: instance(), ..Default::default() })
         .await
         .unwrap();
 

@@ -11,8 +11,7 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::lockout::{self, Lockout};
 use conclave_core::approvals::policy::ApprovalPreset;
 use conclave_core::machine::command::{
-    Command, CommandKind, CreateKey, DeletionPolicyChange, DocumentKind, Grant, ObjectChange,
-    RemoveAccessDocument, Scope,
+    Command, CommandKind, CreateKey, DocumentKind, Grant, ObjectChange, RemoveAccessDocument, Scope,
 };
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::outcome::{Applied, Outcome};
@@ -200,7 +199,7 @@ fn a_teams_lockout_is_predicted_without_reading_other_teams() {
 
     let reads = [1, 50].map(|count| {
         let mut s = ScriptedCluster::unsealed();
-        s.admin().send(create_instance("other", DeletionPolicyChange::default())).unwrap();
+        s.admin().send(create_instance("other", Default::default())).unwrap();
         for name in (0..count).map(|n| format!("other-{n}")) {
             s.add(&name, &[]);
             s.admin().send(bind(grant_in(other, Role::Manager, &name), None)).unwrap();
