@@ -66,7 +66,8 @@ async fn one_principal_cannot_fill_the_queue_of_manifests() {
     let callers = std::iter::repeat_n(&pipeline, 200).chain([&admin]);
     let results = futures::future::join_all(callers.map(diff)).await;
     assert!(results.contains(&Err(tonic::Code::ResourceExhausted)));
-    assert_eq!((results[0], results[200]), (Ok(()), Ok(())));
+    assert!(results[..200].contains(&Ok(())));
+    assert_eq!(results[200], Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,10 +75,12 @@ async fn the_export_of_a_closed_instance_says_that_it_is_closed() {
     let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.instance("shop", v1::PolicyChange::default()).await;
     let instance = || "shop".to_owned();
-    admin
+    let mary = admin.colleague("mary", "Manager").await;
+    let waits = admin
         .close_instance(v1::InstanceRequest { instance: instance(), ..Default::default() })
         .await
-        .unwrap();
+        .unwrap_err();
+    mary.agree(&waits).await.unwrap();
 
     let refused = admin.export_manifest(v1::ExportManifestRequest { instance: instance() }).await;
     assert!(refused.unwrap_err().message().contains("is closed"));

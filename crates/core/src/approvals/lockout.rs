@@ -83,17 +83,20 @@ pub fn caused_by(
 /// Returns the instances whose policies a command can leave short of approvers. `None` if it can also affect the policy or
 /// the roles of the cluster, in which case every principal must be read.
 fn instances_at_risk(state: &State<'_>, command: &Command) -> Option<BTreeSet<InstanceId>> {
-    let only_adds = |part: &Command| match part {
-        Command::AddCredential(_)
-        | Command::CreatePrincipal(_)
-        | Command::CreateRing(_)
-        | Command::CreateToken(_)
-        | Command::SetHomeRing(_)
-        | Command::SetMail(_) => true,
-        Command::BindRole(bind) => state.binding(&bind.grant).is_none(),
-        Command::SetGroupMember(set) => set.member,
-        Command::SetSuspension(set) => !set.suspended,
-        _ => false,
+    use Command::{AddCredential, CreatePrincipal, CreateRing, CreateToken, SetHomeRing, SetMail};
+
+    let only_adds = |part: &Command| {
+        matches!(
+            part,
+            AddCredential(_)
+                | CreatePrincipal(_)
+                | CreateRing(_)
+                | CreateToken(_)
+                | SetHomeRing(_)
+                | SetMail(_)
+        ) || matches!(part, Command::BindRole(bind) if state.binding(&bind.grant).is_none())
+            || matches!(part, Command::SetGroupMember(set) if set.member)
+            || matches!(part, Command::SetSuspension(set) if !set.suspended)
     };
     if command.access_parts().iter().all(only_adds) {
         return Some(BTreeSet::new());

@@ -23,9 +23,11 @@ use std::ops::Bound::Unbounded;
 
 fn unaccepted(script: &ScriptedCluster, scope: Scope) -> Vec<Entitlement> {
     let (state, view) = (script.machine.state(), &script.machine.view);
-    let instance = state.instance_containing(scope);
-    let found = ApproverRoster::near(&state, view, instance, script.now_ms).unaccepted(view, scope);
-    assert_eq!(found, ApproverRoster::read(&state, script.now_ms).unaccepted(view, scope));
+    let found = ApproverRoster::read(&state, script.now_ms).unaccepted(view, scope);
+    if let Some(instance) = state.instance_containing(scope) {
+        let near = ApproverRoster::near(&state, view, [instance], script.now_ms);
+        assert_eq!(near.unaccepted(view, scope), found);
+    }
     found
 }
 

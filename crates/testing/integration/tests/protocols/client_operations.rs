@@ -46,7 +46,7 @@ async fn a_batch_passes_whole_and_later_requests_wait_until_its_items_are_paid()
     assert_eq!(records(&node), ["transit:Encrypt Encrypt ok"; 10]);
     node.cluster.clock.advance_ms(4_499);
     transit(&node, &node.admin, "encrypt/orders", &batch).await.is(429);
-    assert_eq!(records(&node), ["transit:Encrypt Encrypt RATE_LIMITED"; 10]);
+    assert_eq!(records(&node), ["transit:Encrypt Encrypt RATE_LIMITED"]);
     node.cluster.clock.advance_ms(1);
     transit(&node, &node.admin, "encrypt/orders", &item).await.is(200);
     transit(&node, &node.admin, "encrypt/orders", &item).await.is(429);

@@ -49,6 +49,10 @@ async fn an_unsigned_command_is_refused_from_any_proposer() {
 #[tokio::test]
 async fn concurrent_commands_are_all_signed() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    // The window of changes is narrow for a second after the caller has changed.
+    admin.key("first").await;
+    cluster.clock.advance_ms(1_000);
+
     let aliases: Vec<_> = (0..40).map(|number| format!("key-{number}")).collect();
     futures::future::join_all(aliases.iter().map(|alias| admin.key(alias))).await;
     let proofs = cluster.entries_after(0).into_iter().filter_map(|(_, entry)| entry.proposal.proof);
