@@ -117,6 +117,18 @@ async fn without_a_quorum_status_still_answers() {
 }
 
 #[tokio::test]
+async fn a_node_that_may_be_behind_does_not_call_a_new_token_invalid() {
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
+    cluster.nodes[2].set_lagging(true);
+    let newcomer = admin.colleague("ann", "Auditor").await.at(&cluster.nodes[2]);
+    cluster.quorum.store(false, Ordering::SeqCst);
+
+    let status = newcomer.status(Default::default()).await.unwrap_err();
+    let deadlines = newcomer.list_deadlines(Default::default()).await.unwrap_err();
+    assert_eq!([reason(&status), reason(&deadlines)], ["NO_QUORUM"; 2]);
+}
+
+#[tokio::test]
 async fn a_digest_is_asked_for_at_an_index() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     cluster.nodes[2].set_lagging(true);

@@ -30,9 +30,9 @@ impl ClusterHealth {
         let (within_ms, limit) = bounds(request)?;
         // Like the status, the calendar must also be readable when something has already stopped the cluster.
         let barrier = self.ctx.barrier(call.deadline.at_most(STATUS_BARRIER_TIMEOUT)).await;
-        let point = barrier.map_or_else(|_| self.ctx.local(), |covered| covered.point);
+        let (point, unconfirmed) = self.point_after(barrier);
         self.ctx.prepare(call, &point).await;
-        let who = point.judge(call, Action::Status)?;
+        let who = point.judge(call, Action::Status).map_err(unconfirmed)?;
         let reports = self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await;
         call.turn(&point).await;
         let (calendar, now) = (self.calendar(&reports), point.now);

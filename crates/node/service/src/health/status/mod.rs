@@ -12,6 +12,7 @@ use crate::erasure::render::erasure_pass;
 use crate::error::ApiError;
 use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
 use crate::request::call_context::CallContext;
+use crate::request::node_context::BarrierView;
 use crate::request::read_point::ViewAndTime;
 use crate::seal::auto_unseal::render_warning;
 use crate::time::timestamp;
@@ -42,12 +43,13 @@ impl ClusterHealth {
         let timeout = call.deadline.at_most(STATUS_BARRIER_TIMEOUT);
         let barrier = self.ctx.barrier(timeout).await;
         let proven = is_quorum(&barrier);
-        let point = barrier.map_or_else(|_| self.ctx.local(), |covered| covered.point);
+        let (point, unconfirmed) = self.point_after(barrier);
         self.ctx.prepare(call, &point).await;
 
         // A node without the state cannot check a token. Its error sends the client on to the next address.
         let joining = self.ctx.replica().join_wait();
-        let explain = |error| joining.clone().map_or(error, ApiError::not_joined);
+        let explain =
+            |error| joining.clone().map_or_else(|| unconfirmed(error), ApiError::not_joined);
         let who = if is_nobody { None } else { authorized(&point, call).map_err(explain)? };
         let sees_all = who.is_some();
 
@@ -70,6 +72,20 @@ impl ClusterHealth {
             status.seal.iter_mut().for_each(seal::hide_names);
         }
         Ok(status)
+    }
+
+    /// Returns the local state if the barrier has failed, and a function that corrects a refusal of the caller. A node that
+    /// may be behind must not call a credential invalid, or its holder would discard it.
+    pub(crate) fn point_after(
+        &self,
+        barrier: Result<BarrierView, Unavailable>,
+    ) -> (ViewAndTime, impl Fn(ApiError) -> ApiError + use<>) {
+        let cause = barrier.as_ref().err().cloned();
+        let unconfirmed = move |error: ApiError| match (&cause, error.reason()) {
+            (Some(cause), Some(Reason::Unauthenticated)) => cause.clone().into(),
+            _ => error,
+        };
+        (barrier.map_or_else(|_| self.ctx.local(), |covered| covered.point), unconfirmed)
     }
 
     /// Returns the seal's status for a custodian whose proof has been verified.
