@@ -2,6 +2,7 @@
 
 import http.client
 import os
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -64,3 +65,10 @@ def test_a_preloaded_client_works_and_changes_reach_a_busy_worker(site, patch):
 
     assert stop(server) == 0
     assert "Traceback" not in read(site.directory / "gunicorn.log")
+
+
+def test_background_threads_end_before_the_interpreter():
+    environment = {"PYTHONPATH": str(Path(conclave.__file__).parents[1])}
+    command = [sys.executable, "-B", Path(__file__).parent / "clients/gevent_exit.py"]
+    done = subprocess.run(command, env=os.environ | environment, capture_output=True, timeout=120, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, b"the thread has ended", b"")

@@ -1,10 +1,15 @@
 """Threads, locks and TLS that work whether or not gevent has patched the standard library, and whenever it has."""
 
+import atexit
+import contextlib
+import os
 import ssl
 import sys
 import threading
 from collections.abc import Callable
 from typing import Any
+
+EXIT_PATIENCE_S = 2
 
 
 def start_thread(name: str, run: Callable[[], None]) -> None:
@@ -17,14 +22,27 @@ def start_thread(name: str, run: Callable[[], None]) -> None:
         threading.Thread(target=run, name=name, daemon=True).start()
         return
 
-    def run_with_hub() -> None:
-        hub = sys.modules["gevent"].get_hub()
-        try:
-            run()
-        finally:
-            hub.destroy(destroy_loop=True)
+    start(_run_with_hub, (run,))
 
-    start(run_with_hub, ())
+
+def _run_with_hub(run: Callable[[], None]) -> None:
+    """Ends `run` when the program exits. A thread that the interpreter ends inside a greenlet can crash the process."""
+    gevent = sys.modules["gevent"]
+    hub, main, process, running = gevent.get_hub(), gevent.getcurrent(), os.getpid(), new_lock()
+
+    def end() -> None:
+        if os.getpid() == process:
+            hub.loop.run_callback_threadsafe(main.throw, gevent.GreenletExit)
+            running.acquire(timeout=EXIT_PATIENCE_S)
+
+    with running:
+        atexit.register(end)
+        try:
+            with contextlib.suppress(gevent.GreenletExit):
+                run()
+        finally:
+            atexit.unregister(end)
+            hub.destroy(destroy_loop=True)
 
 
 def new_lock() -> "threading.Lock":

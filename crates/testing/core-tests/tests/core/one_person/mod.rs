@@ -55,7 +55,7 @@ fn setups() -> [Setup; 4] {
 fn no_short_sequence_breaks_a_rule() {
     // The third move takes about twenty minutes, so only the example's own setup gets it.
     let depths = [scale::pick(2, 3), 2, 2, 2];
-    for (setup, depth) in setups().into_iter().zip(depths).take(scale::count(1, 4, 4)) {
+    for (setup, depth) in setups().into_iter().zip(depths).take(scale::pick(1, 4)) {
         let (states, broken) = search(setup, depth);
         println!("{setup:?}: {states} states up to depth {depth}");
         assert!(states > 100, "{states}");
