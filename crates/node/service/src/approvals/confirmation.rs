@@ -7,7 +7,7 @@ use crate::request::node_context::NodeContext;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access;
 use conclave_core::approvals::lockout::{caused_by, is_possible};
-use conclave_core::machine::command::Command;
+use conclave_core::machine::command::{Command, Scope};
 use conclave_core::machine::consequences::Consequence;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::machine::entry::Caller;
@@ -27,33 +27,58 @@ pub(crate) async fn check(
     command: &Command,
 ) -> Result<(), ApiError> {
     // Most changes have no consequences, and should not wait for a read barrier.
-    let (may_matter, has_manifest) = {
+    let may_matter = {
         let (records, now) = (ctx.replica().state(), ctx.local().now);
         let state = State(&*records);
-        let has_manifest = match command {
-            Command::Approve(vote) => {
-                state.approval(vote.approval).is_some_and(|it| it.manifest().is_some())
-            }
-            _ => matches!(command, Command::ApplyManifest(_)),
-        };
         let dry_run = || DryRun::default().execute(&*records, now, caller, command, call.accepted);
-        let may_matter = has_manifest
+        has_manifest(&state, command)
             || is_possible(command)
             || irreversible(&state, command, now.at_ms).is_some()
-            || matches!(dry_run(), Err(Refusal::Unaccepted { .. }));
-        (may_matter, has_manifest)
+            || matches!(dry_run(), Err(Refusal::Unaccepted { .. }))
+    };
+    if !may_matter {
+        return Ok(());
+    }
+
+    let (caller, copy) = (caller.clone(), command.clone());
+    predict(ctx, call, command, move |ctx, call, point| {
+        check_at(ctx, call, point, idempotency, &caller, &copy)
+    })
+    .await
+}
+
+/// Makes a prediction about `command` after a read barrier, on another thread if it can take long.
+pub(super) async fn predict<T: Send + 'static>(
+    ctx: &Arc<NodeContext>,
+    call: &CallContext,
+    command: &Command,
+    work: impl FnOnce(&NodeContext, &CallContext, &ViewAndTime) -> Result<T, ApiError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let (has_manifest, may_read_all_principals) = {
+        let records = ctx.replica().state();
+        let state = State(&*records);
+        (
+            has_manifest(&state, command),
+            is_possible(command) && command.scope(&state) == Scope::Cluster,
+        )
     };
 
     if has_manifest {
-        let (caller, command) = (caller.clone(), command.clone());
-        ctx.work_on_manifest(call, move |ctx, call, point| {
-            check_at(ctx, call, point, idempotency, &caller, &command)
-        })
-        .await
-    } else if may_matter {
-        check_at(ctx, call, &ctx.fresh(call).await?, idempotency, caller, command)
+        ctx.work_on_manifest(call, work).await
+    } else if may_read_all_principals {
+        // It may be a stop, so it waits for no slot.
+        ctx.work_apart(call, work).await
     } else {
-        Ok(())
+        work(ctx, call, &ctx.fresh(call).await?)
+    }
+}
+
+fn has_manifest(state: &State<'_>, command: &Command) -> bool {
+    match command {
+        Command::Approve(vote) => {
+            state.approval(vote.approval).is_some_and(|it| it.manifest().is_some())
+        }
+        _ => matches!(command, Command::ApplyManifest(_)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::command_description::{self, DisplayNameResolver};
 use super::effects::{self, Effects};
-use super::{lockout, render};
+use super::{confirmation, lockout, render};
 use crate::access::render::name_of;
 use crate::error::ApiError;
 use crate::request::call_context::{CallContext, IdempotencyKey};
@@ -23,27 +23,32 @@ use conclave_core::ports::preview::{Confirmation, Preview, Wait};
 use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_formats::names::qualified;
+use std::sync::Arc;
 
 /// Returns the consequences that the user has accepted. A retry passes, and gets the result of its first attempt.
 ///
 /// The inner error is the refusal that the command would get.
 pub(crate) async fn confirm(
-    ctx: &NodeContext,
+    ctx: &Arc<NodeContext>,
     call: &CallContext,
     Confirmation(goes_ahead): &Confirmation,
     idempotency: IdempotencyKey,
     (caller, command): (&Caller, &Command),
 ) -> Result<Result<Consequences, Refusal>, ApiError> {
-    let point = ctx.fresh(call).await?;
-    let records = ctx.replica().state();
-    let state = State(&*records);
-    if stored_response(&state, caller.principal(), idempotency.id, idempotency.digest).is_some() {
-        return Ok(Ok(call.accepted));
-    }
+    let (caller, copy) = (caller.clone(), command.clone());
+    let predicted = confirmation::predict(ctx, call, command, move |ctx, call, point| {
+        let records = ctx.replica().state();
+        let state = State(&*records);
+        let is_new =
+            stored_response(&state, caller.principal(), idempotency.id, idempotency.digest)
+                .is_none();
+        Ok(is_new.then(|| preview(ctx, call, point, &state, &caller, &copy)))
+    });
 
-    let preview = match preview(ctx, call, &point, &state, caller, command) {
-        Ok(preview) => preview,
-        Err(refusal) => return Ok(Err(refusal)),
+    let preview = match predicted.await? {
+        None => return Ok(Ok(call.accepted)),
+        Some(Ok(preview)) => preview,
+        Some(Err(refusal)) => return Ok(Err(refusal)),
     };
     let accepted = preview.consequences;
     if goes_ahead(preview) {

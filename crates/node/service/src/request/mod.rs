@@ -13,7 +13,7 @@ pub(crate) mod deadline;
 mod denial;
 pub(crate) mod fair_queue;
 pub mod fair_slots;
-mod manifest_work;
+mod long_work;
 pub mod mutation;
 pub mod node_context;
 pub mod principals;

@@ -1,4 +1,4 @@
-//! Keeps the work on manifests away from the API's threads, because a large one takes up to a second.
+//! Keeps work that cannot take turns away from the API's threads. That on a large manifest takes up to a second.
 
 use super::call_context::CallContext;
 use super::node_context::NodeContext;
@@ -24,11 +24,21 @@ impl NodeContext {
             ApiError::new(Reason::RateLimited, message, "try again when they are done")
         })?;
 
-        let (node, call, point) = (self.clone(), call.clone(), self.fresh(call).await?);
-        let done = self.spawn_blocking(move || {
+        self.work_apart(call, move |node, call, point| {
             let _slot = slot;
-            work(&node, &call, &point)
-        });
-        done.await.map_err(|_| ApiError::alarm("the work on a manifest was aborted"))?
+            work(node, call, point)
+        })
+        .await
+    }
+
+    /// Waits for a read barrier, and then does `work` on another thread.
+    pub(crate) async fn work_apart<T: Send + 'static>(
+        self: &Arc<Self>,
+        call: &CallContext,
+        work: impl FnOnce(&Self, &CallContext, &ViewAndTime) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let (node, call, point) = (self.clone(), call.clone(), self.fresh(call).await?);
+        let done = self.spawn_blocking(move || work(&node, &call, &point));
+        done.await.map_err(|_| ApiError::alarm("the work of a call was aborted"))?
     }
 }
